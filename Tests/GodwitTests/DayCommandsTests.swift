@@ -58,7 +58,7 @@ struct DayCommandsTests {
         let rows: [Row] = [
             ("job wait a good", 0, "good completed\na completed\n", "reconnecting"),
             ("job wait bad good", 1, "good completed\n", "job bad failed"),
-            ("job list -o name --user ada --sort name", 0, "a\nb\nb[0]\n", ""),
+            ("job list -o name --user ada --sort name", 0, "a\nb\n", ""),
             ("job list -o name --label p=x", 0, "c\na\n", ""),
             ("job list -o name --since 1h --reverse", 0, "a\nc\nb[0]\n", ""),
             ("job list -o name --user eve", 0, "", ""),
@@ -185,10 +185,37 @@ struct DayCommandsTests {
         let agent = agent().answer(list)
         await check(("job cancel --all --yes", 0, "a is cancelled\n", "not cancelled: shop, tool"), agent)
         #expect(agent.requests(WireJobCancelRequest.self).map(\.job.nameOrID) == ["a"])
+        await check(("job list -o name", 0, "a\n", ""), agent)
         let table = await execute("job", "list", agent: agent).output
         let names: [String] = lines(table).map { line in String(line.prefix { $0 != " " }) }
         #expect(names == ["NAME", "shop[1]", "tool[1]", "a", ""])
         #expect(await execute("job", "list", "-o", "json", agent: agent).output.contains(#""name":"tool""#))
+    }
+
+    @Test func listsPrintNamesAndMistakesNameTheRightCommand() async {
+        var volumes = WireVolumeListReply()
+        volumes.volumes = [WireVolume.with { $0.name = "home" }]
+        let rows: [Row] = [
+            ("volume list -o name", 0, "home\n", ""), ("service list -o name", 0, "", ""),
+            ("service stop shop", 2, "", "'godwit service scale shop 0'"),
+            ("job update a --memory 1GiB", 2, "", "godwit job resize"),
+            ("volume fetch home plots/", 2, "", "godwit volume save"),
+        ]
+        for row in rows { await check(row, agent().answer(volumes)) }
+    }
+
+    @Test(arguments: ["dataset", "service", "function"])
+    func removalAsksOnlyAtATerminal(group: String) async {
+        await check(("\(group) remove x", 1, "", "nothing was removed"), agent(), typing: "n")
+        #expect(await execute(group, "remove", "x", "--yes", width: 80).status == .success)
+        #expect(await execute(group, "remove", "x").status == .success)
+    }
+
+    @Test func theTableOfTasksHasTheEndedOnes() async {
+        let agent = agent()
+        _ = await execute("job", "list", "--tasks-of", "b", agent: agent)
+        _ = await execute("job", "list", "--tasks-of", "b", "-o", "json", agent: agent)
+        #expect(agent.requests(WireJobListRequest.self).map(\.includeEnded) == [true, false])
     }
 
     @Test func severalFilesGoOverOneConnectionUntilThatFails() async throws {

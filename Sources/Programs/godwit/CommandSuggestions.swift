@@ -36,10 +36,21 @@ enum CommandSuggestions {
             "history": "explain", "move": "migrate", "scale": "resize", "unpause": "resume", "continue": "restore",
             "suspend": "checkpoint", "requeue": "restart", "dispatch": "submit",
         ],
+        "service": ["stop": "scale", "pause": "scale", "suspend": "scale", "start": "scale", "resume": "scale"],
+        "function": ["stop": "pause", "suspend": "pause", "start": "resume", "run": "call", "invoke": "call"],
+        "workspace": ["pause": "stop", "suspend": "stop", "start": "open", "resume": "open"],
         "node": ["uncordon": "undrain", "evacuate": "drain"],
         "checkpoint": ["check": "verify"],
         "scale": ["ls": "status", "list": "status", "up": "start", "down": "stop"],
         "cluster": ["ls": "members", "nodes": "members", "log": "events"],
+    ]
+
+    /// Options that users try on a command, and the command that has them.
+    private static let misplacedOptions: [String: (options: Set<String>, owner: String)] = [
+        "job update": (["--memory", "--cpus", "--cpu-limit"], "job resize"),
+        "job resize": (
+            ["--priority", "--time-limit", "--deadline", "--cpu-time", "--queue", "--account"], "job update"
+        ),
     ]
 
     /// A message that names the first unknown command and suggests the right one; nil if there is nothing to suggest.
@@ -55,6 +66,12 @@ enum CommandSuggestions {
         if path == ["job", "migrate"], rest.count == 2, !rest.contains(where: { $0.hasPrefix("-") }) {
             let operands = suggestedArguments(of: "job migrate", rest, "").dropFirst()
             return "the node follows --to: use 'godwit job migrate \(operands)'"
+        }
+        if let misplaced = misplacedOptions[path.joined(separator: " ")] {
+            let names: [String] = rest.map { word in String(word.prefix { $0 != "=" }) }
+            if let option = names.first(where: { misplaced.options.contains($0) }) {
+                return "\(option) is an option of 'godwit \(misplaced.owner)'"
+            }
         }
         guard !group.configuration.subcommands.isEmpty, let word = rest.first, !word.hasPrefix("-"), word != "help",
             let suggestion = command(for: word, in: group, path)
@@ -84,10 +101,17 @@ enum CommandSuggestions {
                 word.map { $0.hasSuffix(".yaml") || $0.hasSuffix(".yml") || $0.hasSuffix(".json") } ?? false
             return isDocument ? " \(oneLine(word ?? ""))" : " FILE"
         }
+        if command == "service scale", verbs["service"]?[verb] != nil {
+            let name: String = word.flatMap { $0.hasPrefix("-") || $0.count > 64 ? nil : $0 } ?? "NAME"
+            let count = verb == "start" || verb == "resume" ? 1 : 0
+            return " \(oneLine(name)) \(count)"
+        }
         // Suspending stops the container, and keeps the job and its progress.
-        let option = verb == "suspend" ? " --stop" : ""
+        let option = verb == "suspend" && command == "job checkpoint" ? " --stop" : ""
         guard let word, !word.hasPrefix("-"), word.count <= 64, !command.hasSuffix(" list"),
-            command.hasPrefix("job ") || command.hasPrefix("node ") || command.hasSuffix(" remove")
+            ["job ", "node ", "function pause", "function resume", "workspace stop"].contains(where: {
+                command.hasPrefix($0)
+            }) || command.hasSuffix(" remove")
         else { return option }
         let second = words.dropFirst().first.flatMap { $0.hasPrefix("-") || $0.count > 64 ? nil : $0 }
         let destination = command == "job migrate" ? second.map { " --to \(oneLine($0))" } : nil

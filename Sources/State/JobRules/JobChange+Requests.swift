@@ -150,7 +150,7 @@ extension JobChange {
     }
 
     mutating func resize(_ resize: Resize) throws(Refusal) {
-        try requireLive(else: "nothing is left to resize.")
+        try requireLive(else: "nothing is left to resize. `godwit job edit` submits it again with changes.")
         if !record.role.isRunnable { try record.requireNotService("resized") }
         try record.requireNotMirrored("resized")
         try record.requireResizable()

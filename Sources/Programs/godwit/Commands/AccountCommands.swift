@@ -25,10 +25,14 @@ struct AccountList: GodwitCommand {
             """
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) { $0.accountTable($1) }
+        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) {
+            $0.accountTable($1)
+        } names: {
+            $0.accounts.map(\.name)
+        }
     }
 }
 

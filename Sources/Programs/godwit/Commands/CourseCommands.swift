@@ -26,10 +26,14 @@ struct CourseList: GodwitCommand {
         discussion: "The roles read and admin see all. See using/courses.md in the manual. JSON: CourseListReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.courseList, WireCourseListRequest(), in: context) { $0.courses($1.courses) }
+        try await options.callAndPrint(.courseList, WireCourseListRequest(), in: context) {
+            $0.courses($1.courses)
+        } names: {
+            $0.courses.map(\.name)
+        }
     }
 }
 

@@ -52,11 +52,13 @@ struct DatasetList: GodwitCommand {
     @Flag(help: "List the personal datasets, which hold the code, images and results of projects.")
     var personal = false
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.callAndPrint(.datasetList, .with { $0.personal = personal }, in: context) {
             $0.datasetTable($1)
+        } names: {
+            $0.datasets.map(\.name)
         }
     }
 }
@@ -233,12 +235,9 @@ struct DatasetWithdraw: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        // Scripts for 0.5.0 give no --yes, so only somebody at a terminal is asked.
-        if !yes, !dryRun, context.output.isTerminal,
-            let answer = context.prompt("Withdraw data of \(printable(name)) and all that is derived from it? [y/N] "),
-            !["y", "yes"].contains(trimmed(answer).lowercased())
-        {
-            throw CommandFailure(.failure, "nothing was withdrawn")
+        if !yes, !dryRun {
+            let question = "Withdraw data of \(name) and all that is derived from it?"
+            try context.confirmAtTerminal(question, else: "nothing was withdrawn")
         }
         if !files.isEmpty {
             let found = try await searchFiles(in: context)
@@ -276,10 +275,17 @@ struct DatasetRemove: GodwitCommand {
     @Flag(help: "Stop the jobs that use it.")
     var force = false
 
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(
+        if !yes {
+            let extent = name.contains("@") ? "" : " with all its versions"
+            try context.confirmAtTerminal("Delete dataset \(name)\(extent)?", else: "nothing was removed")
+        }
+        return try await options.callAndPrint(
             .datasetRemove,
             .with {
                 $0.name = name

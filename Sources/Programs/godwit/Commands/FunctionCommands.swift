@@ -65,12 +65,36 @@ struct FunctionApply: GodwitCommand {
     @Flag(help: "Accept the function even if a path is missing or its source cannot be listed now.")
     var allowInfeasible = false
 
+    @Flag(help: "Wait until the image is built, if the function follows a git branch. --timeout limits the wait.")
+    var wait = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let submission = SubmitOptions(options: options, accepted: accepted.all, allowInfeasible: allowInfeasible)
-        try await submission.applyFunctions(definition.document, isPlan: false, in: context)
+        let functions = try await submission.applyFunctions(definition.document, isPlan: false, in: context)
+        guard wait else { return .success }
+        let start = context.now()
+        for function in functions { try await waitForImage(of: function, since: start, in: context) }
         return .success
+    }
+
+    /// Polls a function until it has an image with its present build settings; any other function is ready at once.
+    private func waitForImage(of first: WireFunction, since start: Double, in context: CommandContext) async throws {
+        let request = WireFunctionShowRequest.with { $0.function = first.id }
+        let remedy = "see 'godwit function show \(first.name)'"
+        var delivery = first.delivery
+        while delivery.isAwaited {
+            if context.now() - start > options.timeout?.inSeconds ?? .infinity {
+                throw CommandFailure(.timedOut, "function \(first.name) still waits for its image; \(remedy)")
+            }
+            try await context.sleep(.seconds(1))
+            let reply = try await options.withConnection(in: context) { try await $0.call(.functionShow, request) }
+            delivery = reply.function.delivery
+            if delivery.isAwaited, delivery.state == "failed" {
+                throw CommandFailure(.failure, "the image of function \(first.name) was not built; \(remedy)")
+            }
+        }
     }
 }
 
@@ -102,13 +126,15 @@ struct FunctionList: GodwitCommand {
     )
 
     @OptionGroup var watch: WatchOptions
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watch.period, in: context) {
             try await $0.call(.functionList)
         } table: {
             $1.functionTable($0.functions)
+        } names: {
+            $0.functions.map(\.name)
         }
         return .success
     }
@@ -342,9 +368,19 @@ struct FunctionRemove: GodwitCommand {
     )
 
     @OptionGroup var name: FunctionArgument
+
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await name.change("remove", options: options, in: context)
+        if !yes {
+            try context.confirmAtTerminal(
+                "Remove function \(name.function) and cancel its calls?",
+                else: "nothing was removed"
+            )
+        }
+        return try await name.change("remove", options: options, in: context)
     }
 }

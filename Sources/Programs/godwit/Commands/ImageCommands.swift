@@ -34,10 +34,14 @@ struct ImageList: GodwitCommand {
     @Argument(help: "An image, for all its versions. Default: the newest version of each image.")
     var name: String?
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.imageList, .with { $0.name = name ?? "" }, in: context) { $0.imageTable($1) }
+        try await options.callAndPrint(.imageList, .with { $0.name = name ?? "" }, in: context) {
+            $0.imageTable($1)
+        } names: {
+            $0.images.map(\.id)
+        }
     }
 }
 

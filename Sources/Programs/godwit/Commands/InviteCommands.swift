@@ -214,7 +214,7 @@ struct InviteList: GodwitCommand {
             """
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) { try await $0.call(.invitationList, .init()) }
@@ -234,6 +234,8 @@ struct InviteList: GodwitCommand {
                 return [.init(invitation.id, .strong)] + cells.map { .init($0) }
             }
             return table.lines(style)
+        } names: {
+            reply.invitations.map(\.id)
         }
         return .success
     }

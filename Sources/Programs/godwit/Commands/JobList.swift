@@ -12,9 +12,11 @@ struct JobList: GodwitCommand {
         commandName: "list",
         abstract: "List the jobs that have not ended.",
         discussion: """
-            Jobs are streamed oldest first; --sort reads them all before printing. -o name prints only names, -o wide \
-            all columns. Of services and functions it lists only the instances and calls; see 'godwit service list' and \
-            'godwit function list'. JSON: JobListReply.
+            Jobs are streamed oldest first; --sort reads them all before printing. -o wide prints all columns. Of \
+            services and functions the table has only the instances and calls; see 'godwit service list' and \
+            'godwit function list'. -o name prints names for other commands: like 'job cancel --all', it leaves out \
+            instances, and the calls, tasks and steps that would end with their parent. JSON: JobListReply, which \
+            also has the services and functions themselves, with the kind service or function.
 
               godwit job list --user ada --label project=x
               godwit job list --since 2h --state failed -o name
@@ -94,6 +96,8 @@ struct JobList: GodwitCommand {
         var request = WireJobListRequest()
         // A filter for a final state implies `--all`.
         request.includeEnded = all || since != nil || state.contains { JobState(rawValue: $0)?.isFinal == true }
+        // Programs may wait until no task is listed, so only a table adds the ended ones.
+        if tasksOf != nil, format == .table || format == .wide { request.includeEnded = true }
         request.states = state
         // Programs read the other formats, and would assume that a missing job has ended.
         request.allowsPartial = format == .table || format == .wide
@@ -105,11 +109,12 @@ struct JobList: GodwitCommand {
             var layout = Table.Layout()
             var hasJobs = false
             try await options.withConnection(in: context) { connection in
+                var parents = await functionIDs(on: connection)
                 try await request.forEachPage {
                     try await filter.page($0, since: start, on: connection)
                 } _: { page in
                     if !page.nextPageToken.isEmpty { layout.isContinued = true }
-                    let part = shown(page)
+                    let part = shown(page, parents: &parents)
                     guard !part.jobs.isEmpty || page.nextPageToken.isEmpty && !hasJobs else { return }
                     hasJobs = true
                     try options.print(part, in: context) {
@@ -124,11 +129,15 @@ struct JobList: GodwitCommand {
         let needsAll = !isLiveView || isSorted || !filter.isEmpty || start != nil
         request.pageSize = 250
         try await options.printRepeatedly(every: watching.period, in: context) { connection in
-            guard needsAll else { return shown(try await connection.call(.jobList, request)) }
+            var parents = await functionIDs(on: connection)
+            guard needsAll else {
+                let page = try await connection.call(.jobList, request)
+                return shown(page, parents: &parents)
+            }
             var reply = try await request.allPages { try await filter.page($0, since: start, on: connection) }
             if let sort { reply.jobs.sort { sort.key(of: $0) < sort.key(of: $1) } }
             if reverse { reply.jobs.reverse() }
-            return shown(reply)
+            return shown(reply, parents: &parents)
         } table: {
             var layout = Table.Layout()
             return lines($0.jobs, or: emptyMessage, $1, &layout)
@@ -136,13 +145,23 @@ struct JobList: GodwitCommand {
         return .success
     }
 
-    /// The part of a reply that the format shows.
-    private func shown(_ reply: WireJobListReply) -> WireJobListReply {
+    /// The functions whose calls `-o name` leaves out, even if a filter hides the function itself.
+    private func functionIDs(on connection: any AgentConnection) async -> Set<String> {
+        // An agent that does not know the method has no functions.
+        guard format == .name, let reply = try? await connection.call(.functionList) else { return [] }
+        return Set(reply.functions.map(\.id))
+    }
+
+    /// The part of a reply that the format shows; `parents` collects the IDs of the live jobs of all pages.
+    private func shown(_ reply: WireJobListReply, parents: inout Set<String>) -> WireJobListReply {
         // Programs written for 0.5.0 find services and functions in the JSON.
         guard format != .json else { return reply }
         // A list of names has no staleness note, since other commands would read it as more names.
         var part = format == .name ? WireJobListReply() : reply
         part.jobs = reply.jobs.filter { !($0.isServiceOrFunction && $0.hasCounts) }
+        guard format == .name, tasksOf == nil else { return part }
+        for job in reply.jobs where !job.hasEnded { parents.insert(job.id) }
+        part.jobs.removeAll { $0.isServiceOrFunction || (!$0.hasEnded && parents.contains($0.parentID)) }
         return part
     }
 

@@ -21,10 +21,14 @@ struct LicenceList: GodwitCommand {
         discussion: "A job asks for them with 'resources: {licences: {solver: 1}}'. JSON: SharesReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) { $0.licences($1) }
+        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) {
+            $0.licences($1)
+        } names: {
+            $0.licences.map(\.name)
+        }
     }
 }
 

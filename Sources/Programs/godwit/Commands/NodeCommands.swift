@@ -26,13 +26,15 @@ struct NodeList: GodwitCommand {
     )
 
     @OptionGroup var watching: WatchOptions
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.nodeList)
         } table: {
             $1.nodeTable($0.nodes)
+        } names: {
+            $0.nodes.map(\.name)
         }
         return .success
     }

@@ -206,9 +206,15 @@ struct OutputRemove: GodwitCommand {
     @Argument(help: OutputGroup.jobHelp)
     var job: String
 
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        if !yes {
+            try context.confirmAtTerminal("Delete the kept output of \(job)?", else: "nothing was removed")
+        }
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.keptDiscard, .with { $0.job = job })
         }

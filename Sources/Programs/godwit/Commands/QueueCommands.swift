@@ -24,10 +24,14 @@ struct QueueList: GodwitCommand {
             """
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) { $0.queues($1) }
+        try await options.callAndPrint(.sharesShow, WireSharesShowRequest(), in: context) {
+            $0.queues($1)
+        } names: {
+            $0.queues.map(\.name)
+        }
     }
 }
 

@@ -90,7 +90,7 @@ struct SecretList: GodwitCommand {
     @Flag(help: "List the secrets of all users; requires the admin role.")
     var allUsers = false
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) {
@@ -103,6 +103,8 @@ struct SecretList: GodwitCommand {
                 [.init($0.name, .strong), .init($0.user), .init(style.timeText($0.setUnixSeconds))]
             }
             return table.lines(style)
+        } names: {
+            reply.secrets.map(\.name)
         }
         return .success
     }

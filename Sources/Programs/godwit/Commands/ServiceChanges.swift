@@ -265,9 +265,16 @@ struct ServiceRemove: GodwitCommand {
 
     @OptionGroup var name: ServiceArgument
     @OptionGroup var waitOptions: ServiceWait
+
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await waitOptions.send(.remove(true), to: name, options: options, in: context)
+        if !yes {
+            try context.confirmAtTerminal("Stop \(name.service) and delete its versions?", else: "nothing was removed")
+        }
+        return try await waitOptions.send(.remove(true), to: name, options: options, in: context)
     }
 }

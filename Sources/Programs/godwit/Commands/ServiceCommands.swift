@@ -144,13 +144,15 @@ struct ServiceList: GodwitCommand {
     )
 
     @OptionGroup var watch: WatchOptions
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watch.period, in: context) {
             try await $0.call(.serviceList)
         } table: {
             $1.serviceTable($0.services) + $1.stackTable($0.stacks)
+        } names: {
+            ($0.services + $0.stacks).map(\.name)
         }
         return .success
     }

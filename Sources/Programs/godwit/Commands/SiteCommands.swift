@@ -27,13 +27,15 @@ struct SiteList: GodwitCommand {
     )
 
     @OptionGroup var watching: WatchOptions
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         try await options.printRepeatedly(every: watching.period, in: context) {
             try await $0.call(.siteList)
         } table: {
             $1.siteTable($0)
+        } names: {
+            $0.sites.map(\.site)
         }
         return .success
     }

@@ -56,17 +56,25 @@ struct SubmitOptions {
     }
 
     /// Applies or plans each function of a file, and prints the results.
-    func applyFunctions(_ document: DocumentArgument, isPlan: Bool, in context: CommandContext) async throws {
+    @discardableResult
+    func applyFunctions(
+        _ document: DocumentArgument,
+        isPlan: Bool,
+        in context: CommandContext
+    ) async throws -> [WireFunction] {
+        var functions: [WireFunction] = []
         let source = try document.load(in: context)
         let submission = document.submission(of: source, accepting: accepted, options: options, in: context)
         var outcome = isPlan ? "there is nothing to plan" : "nothing was applied"
         do {
             try await submission.applyFunctions(isPlan: isPlan, allowInfeasible: allowInfeasible) { reply in
+                functions.append(reply.function)
                 reply.warnings.forEach(context.warn)
                 if !isPlan { outcome = "it and the functions after it were not applied" }
                 try options.print(reply, in: context) { [$0.functionApplied(reply, isPlan: isPlan)] }
             }
         } catch { throw CommandFailure.rendering(error, outcome: outcome, options: options.outputOptions, in: context) }
+        return functions
     }
 }
 

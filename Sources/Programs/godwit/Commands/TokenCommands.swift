@@ -84,7 +84,7 @@ struct TokenList: GodwitCommand {
     @Flag(help: "List those of all users.")
     var allUsers = false
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireTokenListRequest.with {
@@ -93,6 +93,8 @@ struct TokenList: GodwitCommand {
         }
         return try await options.callAndPrint(.tokenList, request, in: context) { style, reply in
             reply.tokens.isEmpty ? ["no tokens; 'godwit token create' makes one"] : style.tokens(reply.tokens)
+        } names: {
+            $0.tokens.map(\.id)
         }
     }
 }

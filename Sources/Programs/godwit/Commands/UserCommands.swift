@@ -28,10 +28,14 @@ struct UserList: GodwitCommand {
             """
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.userList, WireUserListRequest(), in: context) { $0.users($1.users) }
+        try await options.callAndPrint(.userList, WireUserListRequest(), in: context) {
+            $0.users($1.users)
+        } names: {
+            $0.users.map(\.name)
+        }
     }
 }
 

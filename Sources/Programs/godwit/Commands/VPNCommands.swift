@@ -185,7 +185,7 @@ struct VPNList: GodwitCommand {
         discussion: "JSON: GuestListReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) { try await $0.call(.guestList) }
@@ -202,6 +202,8 @@ struct VPNList: GodwitCommand {
                 ]
             }
             return reply.guests.isEmpty ? ["no VPN clients; `godwit site vpn add NAME` adds one"] : table.lines(style)
+        } names: {
+            reply.guests.map(\.name)
         }
         return .success
     }

@@ -84,14 +84,18 @@ struct VolumeList: GodwitCommand {
     @Flag(help: "List the volumes of all users.")
     var allUsers = false
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireVolumeListRequest.with {
             $0.user = user ?? ""
             $0.all = allUsers
         }
-        return try await options.callAndPrint(.volumeList, request, in: context) { $0.volumes($1) }
+        return try await options.callAndPrint(.volumeList, request, in: context) {
+            $0.volumes($1)
+        } names: {
+            $0.volumes.map(\.name)
+        }
     }
 }
 
@@ -151,18 +155,6 @@ struct VolumeRemove: GodwitCommand {
         if !yes { try context.confirmDeletion(of: "all files of volume \(volume.name)\(owner)") }
         return try await options.callAndPrint(.volumeRemove, volume.request, in: context) { _, reply in
             ["volume \(reply.volume.name) is being removed"]
-        }
-    }
-}
-
-extension CommandContext {
-    /// Asks on the terminal, and throws unless the answer is yes.
-    func confirmDeletion(of what: String) throws {
-        guard let answer = prompt("Delete \(what)? [y/N] ") else {
-            throw CommandFailure(.usage, "this would delete \(what), and there is no terminal to ask on; add --yes")
-        }
-        guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
-            throw CommandFailure(.failure, "nothing was deleted")
         }
     }
 }
@@ -265,10 +257,14 @@ struct VolumeStorageList: GodwitCommand {
         discussion: "Without the admin role, the totals are those of your own volumes. JSON: VolumeListReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        try await options.callAndPrint(.volumeList, WireVolumeListRequest(), in: context) { $0.storages($1) }
+        try await options.callAndPrint(.volumeList, WireVolumeListRequest(), in: context) {
+            $0.storages($1)
+        } names: {
+            $0.storages.map(\.name)
+        }
     }
 }
 

@@ -71,6 +71,10 @@ struct VolumeFetch: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        if ["", ".", ".."].contains(Manifest.split(path).name) {
+            let remedy = "copy the whole volume with `godwit volume save` and `godwit dataset fetch`"
+            throw CommandFailure(.usage, "'\(path)' is a folder; name a file in it, or \(remedy)")
+        }
         let file = try DownloadedFile(path, to: target, replaces: replace, options: options, in: context)
         try await options.withConnection(in: context) { agent in
             var request = WireVolumeFileRequest()

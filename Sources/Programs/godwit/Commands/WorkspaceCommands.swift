@@ -102,7 +102,7 @@ struct WorkspaceList: GodwitCommand {
     var allUsers = false
 
     @OptionGroup var watch: WatchOptions
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireWorkspaceListRequest.with { $0.allUsers = allUsers }
@@ -124,6 +124,8 @@ struct WorkspaceList: GodwitCommand {
             }
             let notes = reply.workspaces.filter { !$0.message.isEmpty }.map { oneLine("\($0.name): \($0.message)") }
             return table.lines(style) + notes
+        } names: {
+            $0.workspaces.map(\.name)
         }
         return .success
     }
@@ -228,9 +230,18 @@ struct WorkspaceRemove: GodwitCommand {
     @Argument(help: "Its name or ID; administrators can also write USER/NAME.")
     var name: String
 
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    var yes = false
+
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        if !yes {
+            try context.confirmAtTerminal(
+                "Delete workspace \(name) with all that is not in a volume?",
+                else: "nothing was removed"
+            )
+        }
         let workspace = try await options.withConnection(in: context) { agent in
             let workspace = try await agent.call(
                 .workspaceStop,

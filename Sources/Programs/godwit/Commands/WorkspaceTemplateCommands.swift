@@ -58,7 +58,7 @@ struct WorkspaceTemplateList: GodwitCommand {
         discussion: "JSON: WorkspaceListReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) { try await $0.call(.workspaceList) }
@@ -69,6 +69,8 @@ struct WorkspaceTemplateList: GodwitCommand {
             var table = Table(columns: ["NAME", "DESCRIPTION"].map { .init(title: $0) })
             table.rows = reply.templates.map { [.init($0.name, .strong), .init($0.summary)] }
             return table.lines(style)
+        } names: {
+            reply.templates.map(\.name)
         }
         return .success
     }

@@ -6,7 +6,8 @@ import StateCore
 // label includes jobs that are in the requested state already.
 extension JobChange {
     mutating func applyControl(_ control: JobControl, shares: ShareTable) throws(Refusal) {
-        try requireLive(else: "nothing is left to \(control.verb).")
+        let remedy = control.verb == .update ? " `godwit job edit` submits it again with changes." : ""
+        try requireLive(else: "nothing is left to \(control.verb).\(remedy)")
         let name = record.specification.name
         try record.requireNotGangMember(control.verb.pastParticiple.lowercased())
         try record.requireNotGPUServer(control.verb.pastParticiple.lowercased())

@@ -26,7 +26,9 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
     /// Why the change does not apply to a job, as the rest of a sentence that begins with its name.
     fileprivate func blocker(for record: JobRecord) -> String? {
         let specification = record.specification
-        if record.state.isFinal { return "has ended, so nothing is left to update." }
+        if record.state.isFinal {
+            return "has ended, so nothing is left to update. `godwit job edit` submits it again with changes."
+        }
         if specification.type.isDeclarative { return "belongs to a service or function. Apply its file again." }
         if specification.isMirrored { return "runs in a batch system, which decides when it ends." }
         if !record.role.hasOwnLifecycle { return "is a member of a job on several nodes. Update that job." }

@@ -128,6 +128,13 @@ struct VolumeTree: Sendable {
     /// Opens a regular file for reading.
     func open(_ path: VolumePath) throws -> VolumeFile {
         let (parent, entry) = try locate(path)
+        if entry.kind == "folder" {
+            throw RPCFailure(
+                .conflict,
+                "'\(path.text.isEmpty ? "/" : path.text)' is a folder; name a file in it, or copy the whole volume with "
+                    + "`godwit volume save` and `godwit dataset fetch`"
+            )
+        }
         guard let name = path.names.last, let held = try Self.lookUp(name, in: parent), let status = held.status,
             status.kind == .file
         else { throw Self.wrongKind(entry, wanted: "file") }

@@ -59,6 +59,10 @@ def cancel_all(cluster: Cluster) -> None:
     for verb, words in (("plan", "would be created"), ("apply", "is created")):
         expect(words in (said := cluster.godwit("function", verb, "-", text=json.dumps(function))), said)
     cluster.submit("idle", "serve", hold=True)
+    for group, name in (("service", "kept"), ("function", "tool")):
+        expect(f"{group} remove {name}" in (said := cluster.godwit("job", "cancel", name, status=1)), said)
+        expect(name in (listed := cluster.godwit(group, "list", "-o", "name")).split(), listed)
+    expect("kept" not in (listed := cluster.godwit("job", "list", "-o", "name")), listed)
     cluster.godwit("job", "cancel", "--all", "--yes")
     expect_equal("the job", summary(cluster, "idle")["state"], "cancelled")
     expect_equal("the instance", kept.await_ready(1)[0]["name"], "kept[1]")
