@@ -78,7 +78,7 @@ def login(options: argparse.Namespace) -> None:
     say(f"open this page on any device, and confirm the code {begun['userCode']}:\n{begun['address']}")
     _open(begun["address"], options)
     # The server ends this with an error when the code expires.
-    while not (reply := connection.json("POST", "/device-logins/finish", {"id": begun["id"]})):
+    while "token" not in (reply := connection.json("POST", "/device-logins/finish", {"id": begun["id"]})):
         time.sleep(1)
     _store(server, "login", reply)
 
