@@ -45,7 +45,7 @@ package struct SecurityContext: Sendable, Hashable {
         if let folder = job.outputFolder { try check(folder, isWritten: true) }
         if let folder = job.files.trigger?.folder { try check(folder, isWritten: false) }
         for (path, isWritten) in job.files.stagedNodePaths { try check(path, isWritten: isWritten) }
-        for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly) }
+        for mount in job.mounts { try check(mount.source, isWritten: !mount.isReadOnly, isMount: true) }
         for path in job.pathsOnNode { try check(path, isWritten: false) }
         if job.seesHostFiles, let wanted = job.container.nonDefaultCapabilities.first {
             throw AccessDenial(
@@ -74,7 +74,7 @@ package struct SecurityContext: Sendable, Hashable {
     }
 
     /// Refuses a path that is not allowed; this compares only text, so the node checks again after resolving symlinks.
-    package func check(_ path: String, isWritten: Bool) throws(AccessDenial) {
+    package func check(_ path: String, isWritten: Bool, isMount: Bool = false) throws(AccessDenial) {
         let wanted = NodePath(path)
         let coveringPaths = paths.filter { NodePath($0.path).contains(wanted) }
         if coveringPaths.contains(where: { $0.isWritable || !isWritten }) { return }
@@ -87,7 +87,9 @@ package struct SecurityContext: Sendable, Hashable {
         }
         throw AccessDenial(
             "Jobs of \(user) may not use \(path).",
-            remedy: "An administrator allows it with \(command)."
+            remedy: isMount
+                ? "\(AccessDenial.mountHint) If it is on the nodes, an administrator allows it with \(command)."
+                : "An administrator allows it with \(command)."
         )
     }
 
@@ -100,6 +102,11 @@ package struct SecurityContext: Sendable, Hashable {
 
 /// The error for a request that the access policy does not allow.
 package struct AccessDenial: Error, Equatable, CustomStringConvertible {
+    /// For users who expect a mount to show a folder of their own computer, as with Docker.
+    package static let mountHint =
+        "A mount is a folder of the nodes; for files on your own computer, use `godwit run --project` or "
+        + "`godwit dataset create`."
+
     /// A sentence that names the missing permission.
     package let reason: String
     /// A sentence that says how to get the permission.
@@ -158,9 +165,11 @@ extension AccessPolicy {
             return .forOwnNodes
         }
         guard let unixUser = self.unixUser(of: user) else {
+            let isMount = job.mounts.contains { $0.source == path }
+            let hint = isMount ? AccessDenial.mountHint + " " : ""
             throw AccessDenial(
                 "The job uses \(path), and \(user) has no Unix user on the nodes.",
-                remedy: "An administrator gives one with `godwit access unix-users set \(user) UID:GID`."
+                remedy: "\(hint)An administrator gives a Unix user with `godwit access unix-users set \(user) UID:GID`."
             )
         }
         try securityContext(of: user, boundTo: unixUser).check(job)

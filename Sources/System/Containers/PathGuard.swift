@@ -76,13 +76,7 @@ struct PathGuard: Sendable {
     /// Like ``open(_:for:)``, but throws if the path does not exist.
     func require(_ path: String, for use: Use) throws -> PathDescriptor {
         if let file = try open(path, for: use) { return file }
-        guard use == .image else {
-            throw ContainerError(
-                .settingInvalid,
-                "The mount source \(path) does not exist on this node.",
-                remedy: "Create it, or correct the job's mounts."
-            )
-        }
+        guard use == .image else { throw ContainerError.missingMountSource(path) }
         throw ContainerError(.imageMissing, "There is no \(path) on this node.", remedy: "Put the image there.")
     }
 
@@ -170,5 +164,15 @@ extension UnixUser {
     /// Runs `body` with this user's file system credentials.
     func withCredentials<Result>(_ body: () throws -> Result) throws -> Result {
         try FileSystem.withCredentials(user: uid, group: gid, groups: groups, body)
+    }
+}
+
+extension ContainerError {
+    static func missingMountSource(_ path: String) -> ContainerError {
+        ContainerError(
+            .settingInvalid,
+            "The mount source \(path) does not exist on this node.",
+            remedy: "\(AccessDenial.mountHint) Otherwise correct the path, or create it on the nodes."
+        )
     }
 }

@@ -354,13 +354,7 @@ struct BundleBuilder {
     }
 
     private func bind(_ mount: JobSpecification.Mount) throws -> RuntimeSpecification.Mount {
-        guard !FileSystem.lacksMountSource(mount.source) else {
-            throw ContainerError(
-                .settingInvalid,
-                "The mount source \(mount.source) does not exist on this node.",
-                remedy: "Create it, or correct the job's mounts."
-            )
-        }
+        guard !FileSystem.lacksMountSource(mount.source) else { throw ContainerError.missingMountSource(mount.source) }
         guard mount.target.hasPrefix("/"), !mount.target.split(separator: "/").contains("..") else {
             throw ContainerError(
                 .settingInvalid,
