@@ -213,8 +213,17 @@ import Testing
     @Test func `A reference that looks like a relative path gets a hint`() {
         #expect(ImageCache.fetchRemedy("docker://images/tool:1").hasSuffix("write ./images/tool:1."))
         for other in ["docker://python:3", "docker://ghcr.io/a/b", "docker://localhost:5000/a", "oci:/a/b"] {
-            #expect(ImageCache.fetchRemedy(other).hasSuffix("--authfile /root/.config/containers/auth.json`."))
+            #expect(ImageCache.fetchRemedy(other).hasSuffix("`registryLogin` of a job file."))
         }
+    }
+
+    @Test(arguments: [
+        ("reading manifest 99 in docker.io/library/debian: StatusCode: 404, {}", "no such image or tag"),
+        ("reading manifest 99 in docker.io/library/debian: manifest unknown", "no such image or tag"),
+        ("requested access to the resource is denied", "requires a login"), ("no space in line", "no space in line"),
+    ])
+    func `A registry's refusal is put in plain words`(complaint: String, words: String) {
+        #expect(ImageCache.fetchCause(complaint).contains(words))
     }
 
     @Test func `A reference by digest has no tag`() {

@@ -15,7 +15,7 @@ struct ExitStatus: Sendable, Equatable {
     static let failure = Self(rawValue: 1)
     static let usage = Self(rawValue: 2)
     static let notFound = Self(rawValue: 3)
-    /// Not admitted: the deadline cannot be met, an image or path is missing, or a difference was not accepted.
+    /// Not admitted: the deadline cannot be met, an image file or path is missing, or a difference was not accepted.
     static let refused = Self(rawValue: 4)
     /// No agent could be reached, or none could serve the request now.
     static let unreachable = Self(rawValue: 5)

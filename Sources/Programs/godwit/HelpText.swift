@@ -25,10 +25,11 @@ enum HelpText {
 
         EXIT STATUS:
           0    success
-          1    the request was refused, or the job did not complete
+          1    the request was refused, or the job did not complete, also if its image
+               could not be pulled from a registry
           2    usage error
           3    no such job, node or other object
-          4    not admitted: the deadline cannot be met, an image or path is missing,
+          4    not admitted: the deadline cannot be met, an image file or path is missing,
                or another system's file has a difference that --accept does not name
           5    no agent could be reached, or none could serve the request now
           6    the certificate is not accepted, or lacks the required role

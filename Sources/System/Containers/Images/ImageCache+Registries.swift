@@ -206,11 +206,21 @@ extension ImageCache {
         return image
     }
 
+    /// Says in plain words why a registry has refused a pull; any other error keeps skopeo's words.
+    static func fetchCause(_ complaint: String) -> String {
+        let line = lastErrorLine(of: complaint)
+        let missing = ["manifest unknown", "name unknown", "StatusCode: 404", "HTTP status: 404", "parsing HTTP 404"]
+        if missing.contains(where: { line.contains($0) }) { return "the registry has no such image or tag." }
+        // Registries do not tell strangers whether a private image exists.
+        let denied = ["access to the resource is denied", "authentication required", "StatusCode: 401"]
+        guard denied.contains(where: { line.contains($0) }) else { return line }
+        return "the registry has no such image, or requires a login that may read it."
+    }
+
     static func fetchRemedy(_ reference: String) -> String {
         let remedy =
-            "Check the reference with `skopeo inspect \(reference)` on this node; "
-            + "for a private registry name a secret in `registryLogin`, or log in there as root with "
-            + "`skopeo login --authfile \(Privileges.current.isRoot ? "/root" : "~")/.config/containers/auth.json`."
+            "Check the image's name and tag. For a private image, store USER:PASSWORD with `godwit secret set`, and "
+            + "name that secret in `registryLogin` of a job file."
         // `images/tool` means Docker Hub, but the user may have meant a relative path.
         guard let name = URLParts(reference, scheme: "docker")?.afterScheme,
             let host = name.split(separator: "/").first, host.count < name.count,
@@ -269,7 +279,7 @@ extension ImageCache {
         }
         var error = ContainerError(
             .imageMissing,
-            "The image \(name) could not be fetched: \(lastErrorLine(of: complaint))",
+            "The image \(name) could not be fetched: \(Self.fetchCause(complaint))",
             remedy: Self.fetchRemedy(name),
             details: complaint
         )
