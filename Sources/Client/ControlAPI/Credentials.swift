@@ -47,8 +47,11 @@ package struct Credentials: Sendable {
             )
         }
         let preloaded = early?.take(path)
+        let hint =
+            "join a cluster with `godwit join` and your invitation, or sign in with `godwit login`; if you have an "
+            + "identity file from `godwit ca issue`, name it with --identity"
         var credentials = Credentials(
-            identity: try preloaded?.bundle ?? IdentityBundle.load(path),
+            identity: try preloaded?.bundle ?? IdentityBundle.load(path, missingHint: hint),
             agents: try addresses(agents, environment, contexts)
         )
         credentials.tls = preloaded?.tls

@@ -88,12 +88,11 @@ package struct IdentityBundle: Sendable {
     /// Reads a bundle file.
     ///
     /// The file is refused if anyone but its owner can access it.
-    package static func load(_ path: String) throws -> IdentityBundle {
-        let bytes = try SecretFile.read(
-            path,
-            isSecret: true,
-            missingHint: "make an identity file with `godwit ca issue` and name it"
-        )
+    package static func load(
+        _ path: String,
+        missingHint: String = "make an identity file with `godwit ca issue` and name it"
+    ) throws -> IdentityBundle {
+        let bytes = try SecretFile.read(path, isSecret: true, missingHint: missingHint)
         return try IdentityBundle(pem: bytes, source: path)
     }
 
