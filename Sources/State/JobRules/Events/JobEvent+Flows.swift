@@ -27,11 +27,21 @@ extension JobEvent {
         )
     }
 
-    static func dependencyFailed(_ broken: DependencyStatus) -> Self {
-        Self(
+    static func dependencyFailed(_ broken: DependencyStatus, of job: JobRecord) -> Self {
+        var remedy = ""
+        if let buildFailure = broken.buildFailure {
+            remedy = " \(buildFailure)"
+        } else if job.parent == nil, broken.on == .success {
+            // The message of a workflow has the remedy for its jobs.
+            let who = broken.owner == job.submitter ? "Run" : "Have its owner run"
+            remedy =
+                " \(who) `godwit job restart '\(broken.reference)' --failed`, and then run "
+                + "`godwit job restart '\(job.specification.name)'`."
+        }
+        return Self(
             .cancelled,
             reason: Reason(.dependencyFailed, job: broken.job),
-            "\(broken.unmetConditionText), so it does not run." + (broken.buildFailure.map { " \($0)" } ?? "")
+            "\(broken.unmetConditionText), so it does not run.\(remedy)"
         )
     }
 

@@ -174,7 +174,7 @@ extension JobChange {
             if has(.extendedDependencies), !awaited.contains(where: record.inheritsFailure) {
                 record.flow?.isSkipped = true
             }
-            return finish(.dependencyFailed(broken))
+            return finish(.dependencyFailed(broken, of: record))
         }
         let event = JobEvent.dependencies(awaited)
         if event.message != record.message { enter(.queued, event) }
