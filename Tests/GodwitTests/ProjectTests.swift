@@ -77,7 +77,13 @@ struct ProjectTests {
         #expect(job.image == .unbuilt)
         #expect(job.outputPrefix == "/project")
         #expect(job.files.output?.isAlwaysStored == true)
+        #expect(job.files.output?.requiredPaths == ["/project/a/out", "/project/b/out"])
         #expect(job.checkpoint.recovery == .restore)
+    }
+
+    @Test func aRemedyNamesTheOptionsOfRun() {
+        let text = RunOptions.namingFlags(in: "Raise `resources.memory`, `timeLimit` or `resources.disk`.")
+        #expect(text == "Raise `--memory`, `--time-limit` or `resources.disk`.")
     }
 
     @Test(arguments: [

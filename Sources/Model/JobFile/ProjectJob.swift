@@ -33,9 +33,13 @@ package struct ProjectJob: Sendable {
         ])
         job = job.setting("datasets", to: .list((job.value(at: "datasets")?.oneOrSeveral ?? []) + [copy]))
         guard let results else { return job.rewrittenText }
+        // A mistyped path loses the real results, so the job must not look successful.
+        let paths = results.paths.map { path in
+            DocumentNode.mapping([("path", .text("\(folder)/\(path)")), ("required", .flag(true))])
+        }
         let output = DocumentNode.mapping([
             ("dataset", .text(results.dataset.rawValue)), ("always", .flag(true)), ("prefix", .text(folder)),
-            ("paths", .texts(results.paths.map { "\(folder)/\($0)" })),
+            ("paths", .list(paths)),
         ])
         return job.setting("output", to: output).rewrittenText
     }

@@ -17,7 +17,8 @@ struct ProjectOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A file, folder or pattern in the project to bring back; may be repeated.",
+            "A file, folder or pattern in the project to bring back; may be repeated. The job fails if it is "
+                + "missing, and other files are lost.",
             valueName: "path"
         )
     )

@@ -13,10 +13,11 @@ struct RunCommand: GodwitCommand {
         commandName: "run",
         abstract: "Run a command in a container, print its output, and exit with its exit code.",
         discussion: """
-            Options go before the image. Mounts are paths on the node; an image that only this machine has is \
-            uploaded. Ctrl-C cancels the job, and a second Ctrl-C exits immediately. If a signal ended the container, \
-            the status is 128 plus its number. Without an exit code, godwit prints the reason and uses one of its own \
-            statuses. JSON: one LogLine on each line; with --detach, JobSubmitReply.
+            Options go before the image. -v mounts a folder of the nodes; for files on this machine, use --project or \
+            'godwit dataset create'. An image that only this machine has is uploaded. Ctrl-C cancels the job, and a \
+            second Ctrl-C exits immediately. If a signal ended the container, the status is 128 plus its number. \
+            Without an exit code, godwit prints the reason and uses one of its own statuses, such as 1 for an image \
+            that cannot be pulled. JSON: one LogLine on each line; with --detach, JobSubmitReply.
 
             With --project, the folder is uploaded, and the command after -- runs in a copy of it. Without an image, \
             its environment is built from requirements.txt, pyproject.toml, environment.yml or a Dockerfile. Such a \
@@ -26,7 +27,7 @@ struct RunCommand: GodwitCommand {
               godwit run --project . --deadline 2h --fetch results -- python train.py
               godwit run debian:12-slim echo hello
               godwit run -it debian:12-slim bash
-              godwit run -v ./data:/data:ro -e N=4 -m 2g --cpus 2 python:3.12 python /data/fit.py
+              godwit run --project . -e N=4 -m 2g --cpus 2 python:3.12 -- python fit.py
               godwit run --gpus all --time-limit 2h --dataset scans --entrypoint ls pytorch/pytorch /data/scans
               godwit run -d --name fit --deadline 1h --cpu-time 20m ./image.tar
             """
@@ -88,13 +89,20 @@ struct RunCommand: GodwitCommand {
     }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        do { return try await submitAndFollow(in: context) } catch var failure as CommandFailure {
+            failure.message = RunOptions.namingFlags(in: failure.message)
+            throw failure
+        }
+    }
+
+    private func submitAndFollow(in context: CommandContext) async throws -> ExitStatus {
         // Use the parsed flag, because a `--raw` in the container's arguments is not meant for godwit.
         try await RawText.$isEnabled.withValue(options.outputOptions.raw) {
             let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
             // Divert Ctrl-C before the submission, so that a job whose request is in flight is cancelled too.
             let projectRun = try ProjectRun(project)
             let reply = try await submit(projectRun, in: context) { if !detach { context.divertInterrupt(receiver) } }
-            context.warn(reply.job.sizeWarning)
+            context.warn(RunOptions.namingFlags(in: reply.job.sizeWarning))
             guard !detach else {
                 if let projectRun { context.diagnostics.write("godwit: \(projectRun.hint(for: reply.job))\n") }
                 try options.print(reply.job, in: context) { _ in [printable(reply.job.id)] }
@@ -103,7 +111,9 @@ struct RunCommand: GodwitCommand {
             var job = ForegroundJob(options: options, interactive: interactive, tty: tty)
             job.project = projectRun
             job.build = reply.builds.first
-            return try await job.follow(reply.job, until: (interruptions, receiver), in: context)
+            var submitted = reply.job
+            submitted.waitsFor = RunOptions.namingFlags(in: submitted.waitsFor)
+            return try await job.follow(submitted, until: (interruptions, receiver), in: context)
         }
     }
 

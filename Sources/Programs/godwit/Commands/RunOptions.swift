@@ -136,6 +136,20 @@ struct RunOptions: ParsableArguments {
     @Option(help: ArgumentHelp("The account that it runs in.", valueName: "name"))
     var account: String?
 
+    /// The options for the job keys that agents name in their remedies.
+    static let flagsByKey: [String: String] = [
+        "resources.memory": "--memory", "resources.maxMemory": "--max-memory", "resources.cpus": "--cpus",
+        "resources.gpus": "--gpus", "resources.sharedMemory": "--shm-size", "timeLimit": "--time-limit",
+        "objective.deadline": "--deadline", "objective.cpuTime": "--cpu-time", "objective.runTime": "--run-time",
+        "account": "--account", "user": "--user", "workingDirectory": "--workdir", "capabilities.add": "--cap-add",
+        "mounts.readOnly": ":ro",
+    ]
+
+    /// Replaces the job keys in an agent's message by their options, because a user of `run` has no job file.
+    static func namingFlags(in text: String) -> String {
+        flagsByKey.reduce(text) { $0.replacing("`\($1.key)`", with: "`\($1.value)`") }
+    }
+
     func validate() throws {
         if gpuMemory != nil, gpus != nil {
             throw ValidationError("Give --gpus for whole GPUs or --gpu-memory for a share, not both")

@@ -68,6 +68,7 @@ struct OutputHook: JobHook {
         let missingOptional = missing.filter { !missingRequired.contains($0) }
         if !missingRequired.isEmpty {
             warnings.append("It wrote nothing at \(pathList(missingRequired)), which is required.")
+            warnings.append("Files at paths that were not named are lost; check the spelling, and run it again.")
         }
         if !missingOptional.isEmpty { warnings.append("It wrote nothing at \(pathList(missingOptional)).") }
         let sentence = (warnings + report.warnings).joined(separator: " ")

@@ -209,7 +209,7 @@ def repeated_run(cluster: Cluster) -> None:
         client = godwit.Client()
         project = client.upload_project(".", fetch=["out"])
         def run(seconds="3"):
-            keys = {"command": ["sleep", seconds], "objective": {"deadline": "1h"}}
+            keys = {"command": ["sh", "-c", f"sleep {seconds}; touch out"], "objective": {"deadline": "1h"}}
             return client.submit(keys, project=project, idempotency_key="again")
         first = run()
         for awaited in (first.builds[0], first):

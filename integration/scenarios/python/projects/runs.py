@@ -117,11 +117,14 @@ def failed_build(cluster: Cluster) -> None:
 
 
 def own_image(cluster: Cluster) -> None:
-    """With an image nothing is built; a missing result is a warning, and the user's own files are not replaced."""
+    """With an image nothing is built; a missing result is a failure, and the user's own files are not replaced."""
     folder = python_project(cluster, "plain", {"requirements.txt": "no-such-package\n", "notes.csv": "mine"})
     image = ("python:3.12-slim", "--")
-    errors = folder.run("--fetch", "results", *image, "true")[1]
-    expect("wrote nothing" in errors, f"no warning: {errors}")
+    errors = folder.run("--fetch", "outt", *image, "touch", "out", status=1)[1]
+    expect("wrote nothing at /project/outt" in errors and "are lost" in errors, f"no explanation: {errors}")
+    with folder.start("run", "--project", ".", "--time-limit", "5s", *image, "sleep", "99") as run:
+        errors = run.finish(None)[1]
+    expect("`--time-limit`" in errors, f"the option is not named: {errors}")
     errors = folder.run("--name", "edit", "--fetch", "*.csv", *image, "sh", "-c", "echo it > notes.csv", status=1)[1]
     expect("--replace" in errors and folder.read("notes.csv") == "mine", f"the file was not kept: {errors}")
     folder.godwit("job", "fetch", "edit", "--replace")
