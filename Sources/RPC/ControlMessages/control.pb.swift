@@ -4268,6 +4268,9 @@ package nonisolated struct WireJobCancelRequest: Sendable {
   /// answer as soon as the request is stored
   package var noWait: Bool = false
 
+  /// refuse a service, stack, workspace or function, which is otherwise removed
+  package var onlyJobs: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -11798,7 +11801,7 @@ nonisolated extension WireJobResizeReply: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireJobCancelRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobCancelRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}grace_seconds\0\u{4}@\u{2}no_wait\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}grace_seconds\0\u{4}@\u{2}no_wait\0\u{3}only_jobs\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -11809,6 +11812,7 @@ nonisolated extension WireJobCancelRequest: SwiftProtobuf.Message, SwiftProtobuf
       case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
       case 2: try { try decoder.decodeSingularDoubleField(value: &self.graceSeconds) }()
       case 130: try { try decoder.decodeSingularBoolField(value: &self.noWait) }()
+      case 131: try { try decoder.decodeSingularBoolField(value: &self.onlyJobs) }()
       default: break
       }
     }
@@ -11828,6 +11832,9 @@ nonisolated extension WireJobCancelRequest: SwiftProtobuf.Message, SwiftProtobuf
     if self.noWait != false {
       try visitor.visitSingularBoolField(value: self.noWait, fieldNumber: 130)
     }
+    if self.onlyJobs != false {
+      try visitor.visitSingularBoolField(value: self.onlyJobs, fieldNumber: 131)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -11835,6 +11842,7 @@ nonisolated extension WireJobCancelRequest: SwiftProtobuf.Message, SwiftProtobuf
     if lhs._job != rhs._job {return false}
     if lhs.graceSeconds != rhs.graceSeconds {return false}
     if lhs.noWait != rhs.noWait {return false}
+    if lhs.onlyJobs != rhs.onlyJobs {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

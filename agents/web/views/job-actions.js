@@ -257,7 +257,8 @@ export function jobActions(shown) {
       fields: [{name: "grace", label: "Grace period", hint: "For example 30s. Leave it empty for the job's own."}],
       danger: true,
     },
-    async ({grace}) => `${name} is ${(await post("cancel", {graceSeconds: parseDuration(grace)})).state}.`,
+    async ({grace}) =>
+      `${name} is ${(await post("cancel", {graceSeconds: parseDuration(grace), onlyJobs: true})).state}.`,
   );
   return [
     halt === "held" && steer("Release", "released"),

@@ -18,7 +18,8 @@ struct JobCancel: GodwitCommand {
             are still cancelled. A service, workspace or function is refused; use its 'remove' command.
 
             --all and --label select among your own jobs, or those of --user, and ask for confirmation. They \
-            leave out services, workspaces, functions and their calls. JSON: \
+            leave out services, workspaces, functions and their calls. --user alone also removes that user's \
+            services and workspaces. JSON: \
             JobCancelReply; for several or selected jobs one on each line, with the field name.
 
               godwit job cancel train 'sweep[17]' 'sweep[50-99]'
@@ -48,6 +49,9 @@ struct JobCancel: GodwitCommand {
     var grace: Duration?
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
+
+    /// Whether the command ends all that a user runs, which 0.5.0 documented for a revoked user.
+    private var removesServices: Bool { filter.user != nil && filter.label.isEmpty && !all }
 
     func validate() throws {
         try validateJobNames(jobs)
@@ -79,6 +83,7 @@ struct JobCancel: GodwitCommand {
         .with {
             $0.job.nameOrID = job
             $0.graceSeconds = grace?.inSeconds ?? 0
+            $0.onlyJobs = !removesServices
         }
     }
 
@@ -97,8 +102,13 @@ struct JobCancel: GodwitCommand {
         }
         // Cancelling an array or a workflow also cancels its jobs.
         let ids = Set(matchingJobs.map(\.id))
-        let selectedJobs = matchingJobs.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction }
-        let skippedNames = matchingJobs.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }.map(\.name)
+        let services = matchingJobs.filter { $0.isServiceOrFunction && $0.parentID.isEmpty }
+        let removed = services.filter { removesServices && $0.kind == "service" }
+        let selectedJobs = matchingJobs.filter { !ids.contains($0.parentID) && !$0.isServiceOrFunction } + removed
+        let skippedNames = services.filter { !removed.contains($0) }.map(\.name)
+        if !removed.isEmpty {
+            context.diagnostics.write("godwit: this removes services too: \(abbreviatedList(removed.map(\.name)))\n")
+        }
         if !skippedNames.isEmpty {
             context.diagnostics.write(
                 "godwit: services and functions are not cancelled: \(abbreviatedList(skippedNames))\n"

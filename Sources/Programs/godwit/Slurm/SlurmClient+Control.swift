@@ -29,6 +29,7 @@ extension SlurmClient {
                             .with {
                                 $0.job.nameOrID = job
                                 $0.noWait = true
+                                $0.onlyJobs = true
                             }
                         )
                         return nil

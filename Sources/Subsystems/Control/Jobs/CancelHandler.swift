@@ -22,8 +22,9 @@ struct CancelHandler: Sendable {
             return try await cancel(range, grace: requestedGrace, waits: !request.noWait, call)
         }
         let record = try await lookup.authorizedJob(request.job, call)
-        try Self.requireJob(record, for: call.user)
+        if request.onlyJobs { try Self.requireJob(record, for: call.user) }
         let state = await replica.state
+        try state.requireNoMessages(in: record)
         let jobGrace: Duration? = requestedGrace == nil ? state.stopGracePeriod(of: record) : nil
         // Agents before state format 9 need an explicit grace period. While the cluster has such agents, jobs cannot
         // declare their own grace period, so the default is sent.

@@ -67,7 +67,7 @@ class Job:
         return self._connection.json("GET", self._path)
 
     def cancel(self) -> None:
-        self._connection.json("POST", f"{self._path}/cancel", {"noWait": True})
+        self._connection.json("POST", f"{self._path}/cancel", {"noWait": True, "onlyJobs": True})
 
     def watch(self, interval: float = 0.2) -> Generator[JSON, None, None]:
         """Yields the job's summary again and again, until it has ended."""

@@ -71,6 +71,9 @@ def cancel_all(cluster: Cluster) -> None:
     expect_equal("what is listed as a job", names & {"kept", "kept[1]", "tool"}, {"kept[1]"})
     await_explanation(cluster, "function", "tool", "Function tool")
     cluster.godwit("job", "exec", "kept", "--", "/web", "check", "/healthz")
+    # 0.5.0 documented this for a revoked user.
+    cluster.admin("job", "cancel", "--user", "tester", "--yes")
+    eventually("the service's removal", lambda: "kept" not in cluster.godwit("service", "list", "-o", "name").split())
 
 
 def suspended_deadline(cluster: Cluster) -> None:
