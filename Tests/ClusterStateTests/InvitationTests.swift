@@ -101,6 +101,30 @@ struct InvitationTests {
         #expect(isRenewable == (role != "call"))
     }
 
+    @Test mutating func `A user's role is that of the latest invitation, also after it is revoked`() {
+        let bo = UserID(rawValue: "bo")
+        let first = invite(Self.bo)
+        #expect(bench.state.knownRoles(at: Bench.at(5))[bo] == .submit)
+        bench.apply(redeem(first, "bo"))
+        let second = invite(.user(name: bo, role: "call"))
+        bench.apply(redeem(second, "bo", at: 20))
+        bench.apply(.invitation(.revokeInvitation(id: second, by: Bench.user, time: Bench.at(25))))
+        #expect(bench.state.knownRoles(at: Bench.at(30))[bo] == .call)
+        #expect(bench.state.knownRoles(at: Bench.at(100_000))[bo] == nil)
+    }
+
+    @Test mutating func `The token of an invitation keeps its user's role known`() {
+        _ = renewableToken()
+        #expect(bench.state.knownRoles(at: Bench.at(100_000))[UserID(rawValue: "bo")] == .submit)
+    }
+
+    @Test mutating func `A caller who is neither known nor invited gets a warning`() {
+        _ = invite(Self.bo)
+        let callers = ["bo", "boo", "*"]
+        let warnings = bench.state.warnings(aboutCallers: callers, replacing: [], for: .agent, at: Bench.at(5))
+        #expect(warnings == ["`callers` names no known user or account with 'boo'; check the spelling"])
+    }
+
     @Test mutating func `Uses are counted, and a repeated request costs none`() {
         let id = invite(uses: 2)
         for command in [redeem(id, "a"), redeem(id, "a"), redeem(id, "b"), redeem(id, "a", at: 4000)] {

@@ -18,8 +18,8 @@ extension JobKey {
         JobKey("results", "`byInput` or `flat`", default: "`byInput`")
             .help("whether the results go into a folder below `output.to` with the input's name, or into `output.to`")
             .setting(\.results, .choice),
-        JobKey("callers", "accounts, or `\"*\"` for all users", default: "only the owner")
-            .help("the accounts whose users may call the function")
+        JobKey("callers", "users or accounts, or `\"*\"` for all users", default: "only the owner")
+            .help("who may call the function")
             .setting(\.callers, ValueFormat(read: { $0.callers($1, $2) }, write: { .texts($0) })),
         JobKey("servicePath", "a path: `/predict`", default: "`/`")
             .help("the path that a warm function posts each file to; its `service` key names the service")

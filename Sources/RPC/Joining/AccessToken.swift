@@ -37,7 +37,11 @@ package struct AccessToken: Sendable {
             if expiresUnixSeconds == 0 { "is unknown, has expired or was revoked" } else if expiry <= WallClock.now() {
                 "expired at \(expiry.secondsText)"
             } else { "was revoked, has ended with its owner's access, or belongs to another cluster" }
-        return "the token \(cause); sign in again, or create another with `godwit token create`"
+        // The token of an invitation states no expiry, and may be its holder's only credential.
+        let remedy =
+            expiresUnixSeconds == 0
+            ? "ask an administrator for a new invitation" : "create another with `godwit token create`"
+        return "the token \(cause); sign in again, or \(remedy)"
     }
 
     /// The token for a key that the cluster has registered.

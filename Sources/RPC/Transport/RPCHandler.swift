@@ -76,11 +76,12 @@ package struct RPCRequest: Sendable {
     package func require(_ right: AccessRole) throws {
         guard let role = peer.right, role.satisfies(right) else {
             let nodeNote = peer.node == nil ? "" : ", which no node has"
+            let invitee = peer.node == nil ? "\(peer.commonName) --existing" : "NAME"
             throw RPCFailure(
                 .forbidden,
                 "\(peer) may not do this: it requires the role \(right.rawValue)\(nodeNote); ask the cluster's "
-                    + "administrator for a certificate made with `godwit ca issue --role \(right.rawValue) --user "
-                    + "\(peer.node == nil ? peer.commonName : "NAME")`"
+                    + "administrator for an invitation with that role "
+                    + "(`godwit user invite \(invitee) --role \(right.rawValue)`)"
             )
         }
     }

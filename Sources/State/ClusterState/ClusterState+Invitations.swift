@@ -45,6 +45,33 @@ extension ClusterState {
         }
     }
 
+    /// The role of each user's single sign-on or latest invitation, where the state still shows it.
+    ///
+    /// The state has no record of certificates, so their holders appear only for a day after they were invited.
+    package func knownRoles(at time: Timestamp) -> [UserID: UserRole] {
+        var roles: [UserID: UserRole] = [:]
+        var granted: [(time: Timestamp, user: UserID, role: UserRole)] = []
+        for key in users.keys(at: time) where key.isRenewable == true {
+            granted.append((time: key.created, user: key.user, role: key.role))
+        }
+        for invitation in invitations.all {
+            guard case .user(let name, let text) = invitation.grant, let role = UserRole(rawValue: text) else {
+                continue
+            }
+            if condition(of: invitation, at: time) == .open { roles[name] = role }
+            // An older use may have been followed by an invitation with a lesser role that is forgotten by now.
+            guard let use = invitation.uses.last, time < use.time + InvitationTable.retention,
+                !isRevokedSince(invitation.uri(ofUser: name), use.time)
+            else { continue }
+            granted.append((time: use.time, user: name, role: role))
+        }
+        for grant in granted.sorted(by: { $0.time < $1.time }) { roles[grant.user] = grant.role }
+        for record in users.records.values {
+            if let membership = record.membership { roles[record.name] = users.role(of: membership) }
+        }
+        return roles
+    }
+
     /// Why the creator of an invitation now lacks the role that it requires; nil if they still have that role.
     ///
     /// The leader checks this before it proposes. Checking in `apply` would change the outcome of commands that are
@@ -110,6 +137,13 @@ extension ClusterState {
         if let earlier = invitation.use(by: use.name, key: use.key) {
             guard isRevokedSince(invitation.uri(of: use.name), earlier.time) else { return }
             throw refusal("granted a certificate that has been revoked")
+        }
+        if condition == .used, case .user = invitation.grant {
+            throw Refusal(
+                .conflict,
+                "Invitation \(id) has been used up. If you accepted it in a browser, open your personal link. "
+                    + "Otherwise ask an administrator for a new one."
+            )
         }
         guard condition != .used else { throw refusal("has been used up") }
         guard condition != .expired else { throw refusal("expired at \(invitation.expires)") }

@@ -94,7 +94,7 @@ struct InvitationHandler: Sendable {
     }
 
     private func validatedInvitation(_ request: WireInviteRequest, by user: UserID) async throws -> Invitation {
-        let grant = try grant(of: request)
+        let grant = try await grant(of: request, by: user)
         let now = certifier.now()
         let lifetime = request.lifetimeSeconds.isFinite ? min(max(request.lifetimeSeconds, 0), 1e9) : 0
         var invitation = Invitation(
@@ -117,8 +117,27 @@ struct InvitationHandler: Sendable {
         return invitation
     }
 
-    private func grant(of request: WireInviteRequest) throws -> Invitation.Grant {
-        guard request.user.isEmpty else { return .user(name: UserID(rawValue: request.user), role: request.role) }
+    /// The role that an existing user keeps; a default could promote them.
+    private func currentRole(of name: UserID, invitedBy user: UserID) async throws -> UserRole {
+        // Only administrators invite users.
+        if name == user { return .admin }
+        let state = await replica.state
+        guard let role = state.knownRoles(at: certifier.now())[name] else {
+            throw RPCFailure(
+                .invalid,
+                "the cluster does not know the role of user \(quoted(name.rawValue)); choose one with --role"
+            )
+        }
+        return role
+    }
+
+    private func grant(of request: WireInviteRequest, by user: UserID) async throws -> Invitation.Grant {
+        if !request.user.isEmpty {
+            let name = UserID(rawValue: request.user)
+            guard request.role.isEmpty, request.isExistingUser else { return .user(name: name, role: request.role) }
+            let role = try await currentRole(of: name, invitedBy: user)
+            return .user(name: name, role: role.rawValue)
+        }
         let site = request.site.isEmpty ? certifier.nodeInfo.site : SiteID(rawValue: request.site)
         if request.role == PeerIdentity.ownedUnit { return .ownedNodes(site: site) }
         guard let role = NodeRole(rawValue: request.role) else {

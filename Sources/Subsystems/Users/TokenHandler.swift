@@ -2,6 +2,7 @@ import Certificates
 import ClusterModel
 import ClusterState
 import ControlMessages
+import JobModel
 import Methods
 import Replication
 import SwiftProtobuf
@@ -55,7 +56,18 @@ struct TokenHandler: Sendable {
             key.isRenewable = true
         }
         try await store.commit(.createKey(key))
+        if key.isRenewable == true { await createHome(for: key) }
         return try await store.reply(withKey: key.hash)
+    }
+
+    /// Gives an invited user a home volume, as a login at a provider does.
+    private func createHome(for key: UserKey) async {
+        let volumes = await store.replica.state.volumes
+        guard key.role.permissions.contains(.run), let home = volumes.volume(VolumeMount.home, of: key.user),
+            volumes[home.id] == nil
+        else { return }
+        // A failure must not block the sign-in, and the first use of the volume tries again.
+        _ = try? await store.replica.propose(.volume(.createHomeVolume(user: key.user, time: store.now())))
     }
 
     /// Only an invitation gives lasting access; a certificate that was issued by hand or a login must end on time.
@@ -73,6 +85,7 @@ struct TokenHandler: Sendable {
             throw RPCFailure(.conflict, "only the token of an invitation can be renewed; create a new token instead")
         }
         if key.isDueForRenewal(at: now) { try await store.commit(.renewKey(id: key.id, time: now)) }
+        await createHome(for: key)
         return try await store.reply(withKey: hash)
     }
 

@@ -35,10 +35,13 @@ struct UserHandler: Sendable {
             if !invitation.uses.isEmpty { known.insert(name) }
             if state.condition(of: invitation, at: store.now()) == .open { invited.insert(name) }
         }
+        let roles = state.knownRoles(at: store.now())
         var reply = WireUserListReply()
         for name in known.union(invited).sorted() {
             var user = wire(name, accounts: accounts[name] ?? [], keyCount: keys[name]?.count ?? 0, state)
             if !known.contains(name) { user.state = "invited" }
+            user.role = roles[name]?.rawValue ?? ""
+            if name.rawValue == call.peer.commonName, call.peer.right == .admin { user.role = UserRole.admin.rawValue }
             reply.users.append(user)
         }
         return reply
@@ -66,6 +69,8 @@ struct UserHandler: Sendable {
             reply.user.role = try call.requireUser().role.rawValue
         } else if reply.tokens.isEmpty, reply.possessions.isEmpty, !state.knows(user: name, at: store.now()) {
             throw RPCFailure(.notFound, "the cluster knows no such user; `godwit user list` shows them")
+        } else {
+            reply.user.role = state.knownRoles(at: store.now())[name]?.rawValue ?? ""
         }
         return reply
     }

@@ -28,6 +28,7 @@ const showSecret = (label, text, expiry, more) =>
 
 /** @type {Record<string, string>} */
 const roleLabels = {
+  "": "submit, or an existing user's own role",
   call: "call: only uses the tools of the catalogue",
   read: "read: only looks",
   submit: "submit: runs jobs and uses tools",
@@ -45,7 +46,7 @@ export function inviteButton(kind) {
     kind === "user"
       ? {name: "user", label: "Name", required: true}
       : {name: "site", label: "Site", hint: "Empty means the leader's."},
-    {name: "role", label: "Role", options: roleOptions(roles)},
+    {name: "role", label: "Role", options: roleOptions(kind === "user" ? ["", ...roles] : roles)},
   ];
   if (kind === "user") fields.push({name: "existing", label: "This person is a user already", type: "checkbox"});
   const title = `Invite a ${kind}`;

@@ -123,6 +123,9 @@ struct Invitations: Scenario {
         try await lab.refused("godwit join \(again)", as: "ada", because: "--replace")
         try await lab.done("godwit join \(again) --context reader", as: "ada")
         try await lab.refused("godwit secret list", as: "ada", because: "submit")
+        let kept = try await lab.done("godwit user invite ada --existing -o json")
+        try expect(kept.contains(#""role":"read""#), "--existing has changed the role: \(kept)")
+        try await lab.refused("godwit user invite stranger --existing", because: "--role")
         lab.run.note("a user joined under another leader than the one that invited her")
     }
 

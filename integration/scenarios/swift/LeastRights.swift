@@ -43,7 +43,7 @@ struct LeastRights: Scenario {
         for line in ["node cordon n1", "ca revoke user/tester", "job cancel theirs", "job logs theirs"] {
             let answer = try await cluster.godwitInTime(line, asking: worker, identity: key)
             try expect(
-                answer.status != 0 && answer.text.contains("godwit ca issue --role"),
+                answer.status != 0 && answer.text.contains("godwit user invite"),
                 "`godwit \(line)` with a worker's key: \(answer.text)"
             )
         }

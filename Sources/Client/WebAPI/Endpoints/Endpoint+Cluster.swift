@@ -189,7 +189,9 @@ extension Endpoint {
         let key = try TokenKey.random()
         request.keyHash = key.hash
         request.useLimit = max(input.useLimit, 1)
-        if input.role.isEmpty { request.role = input.user.isEmpty ? "worker" : "submit" }
+        if input.role.isEmpty, input.user.isEmpty { request.role = "worker" }
+        // The leader fills in the role of an existing user.
+        if request.role.isEmpty, !input.isExistingUser { request.role = "submit" }
         if input.lifetimeSeconds == 0 { request.lifetimeSeconds = input.user.isEmpty ? 3600 : 86400 }
         var reply = try await call.agent.call(.invite, request)
         reply.token = try InvitationToken.text(of: reply, key: key)

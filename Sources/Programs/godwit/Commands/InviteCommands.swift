@@ -150,9 +150,13 @@ struct UserInvite: GodwitCommand {
     var name: String
 
     @Option(
-        help: ArgumentHelp("The user's role: read, call (only calls functions), submit or admin.", valueName: "role")
+        help: ArgumentHelp(
+            "The user's role: read, call (only calls functions), submit or admin. Default: submit, or with "
+                + "--existing the role that 'user list' shows.",
+            valueName: "role"
+        )
     )
-    var role = "submit"
+    var role: String?
 
     @Option(
         name: .customLong("for"),
@@ -171,7 +175,9 @@ struct UserInvite: GodwitCommand {
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if AccessRole(role: role) == nil { throw ValidationError("The role of a user is read, call, submit or admin") }
+        if let role, AccessRole(role: role) == nil {
+            throw ValidationError("The role of a user is read, call, submit or admin")
+        }
         if let link, URLParts(link)?.isHTTP != true || link.contains("#") {
             throw ValidationError("Write --link as https://HOST[:PORT][/PATH]")
         }
@@ -183,7 +189,7 @@ struct UserInvite: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireInviteRequest.with {
             $0.user = name
-            $0.role = role
+            $0.role = role ?? (existing ? "" : "submit")
             $0.useLimit = 1
             $0.isExistingUser = existing
             $0.lifetimeSeconds = lifetime?.inSeconds ?? 86_400

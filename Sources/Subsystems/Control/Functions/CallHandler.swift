@@ -30,7 +30,7 @@ struct CallHandler: Sendable {
         }
         let function = try await replica.state.function(request.function, for: call)
         guard call.mayCall(function, in: await replica.state) else {
-            throw RPCFailure(.forbidden, "you may not call this function; its owner can add your account to `callers`")
+            throw RPCFailure(.forbidden, "you may not call this function; its owner can add you to `callers`")
         }
         var generator = SystemRandomNumberGenerator()
         let id = JobID.random(using: &generator)
@@ -207,6 +207,7 @@ struct CallHandler: Sendable {
             // A call's other fields take about 300 bytes.
             byteCount +=
                 300 + (wire.inputs + [wire.message, wire.failureMessage, wire.output]).map(\.utf8.count).reduce(0, +)
+            for (name, value) in wire.parameters { byteCount += name.utf8.count + value.utf8.count + 10 }
             guard byteCount < Self.listLimitBytes else { break }
             reply.calls.append(wire)
         }

@@ -66,6 +66,12 @@ struct FunctionHandler: Sendable {
         try state.requireNoLoop(through: specification, of: call.user)
         var reply = WireFunctionApplyReply()
         reply.warnings = await warnings(about: specification, of: call.user, state)
+        reply.warnings += state.warnings(
+            aboutCallers: specification.function?.callers ?? [],
+            replacing: existing?.specification.function?.callers ?? [],
+            for: call.peer.viewer,
+            at: submitHandler.now()
+        )
         reply.warnings += try await deliveries.builds.check(
             specification,
             replacing: existing,

@@ -28,7 +28,8 @@ extension ClusterState {
             throw RPCFailure(.conflict, "several users have a function '\(reference)'; write one of \(names)")
         }
         let closest = closestText(to: reference, among: visible.map(\.specification.name))
-        let remedy = closest.map { "did you mean '\($0)'?" } ?? "`godwit function list` shows those that you may use"
+        let advice = "ask its owner if it was shared with you; `godwit function list` shows those that you may use"
+        let remedy = closest.map { "did you mean '\($0)'?" } ?? advice
         throw RPCFailure(.notFound, "there is no function \(quoted(reference)); \(remedy)")
     }
 

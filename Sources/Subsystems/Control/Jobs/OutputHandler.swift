@@ -102,7 +102,7 @@ struct OutputHandler: Sendable {
             throw RPCFailure(
                 .forbidden,
                 "node \(callingNode) does not hold job '\(record.specification.name)', and its output needs a user with the read role; "
-                    + "ask the cluster's administrator for a certificate made with `godwit ca issue --role read --user NAME`"
+                    + "ask the cluster's administrator for an invitation with that role (`godwit user invite NAME --role read`)"
             )
         }
         try await replica.requireResidency(of: record, on: node.node, for: call)

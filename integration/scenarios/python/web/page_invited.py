@@ -105,9 +105,14 @@ def invited(cluster: Cluster) -> None:
 
             other = browser.window(url).open(invitation)
             other.get_by_role("button", name="Accept the invitation").click()
-            other.get_by_text("used up").wait_for()
+            other.get_by_text("open your personal link. Otherwise").wait_for()
             other.goto(link)
             await_sign_in(other)
+
+            again = json.loads(cluster.admin("user", "invite", "cleo", "--existing", "-o", "json"))
+            expect(again["invitation"]["role"] == "call", "a second invitation has changed the role")
+            users = json.loads(cluster.admin("user", "list", "-o", "json"))["users"]
+            expect([one.get("role") for one in users if one["name"] == "cleo"] == ["call"], "the list lacks the role")
 
             cluster.admin("user", "disable", "cleo")
             eventually("the end of the link", lambda: api.request("GET", "session").status == 401)

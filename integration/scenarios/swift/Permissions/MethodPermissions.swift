@@ -60,7 +60,7 @@ struct MethodPermissions {
     private func remedy(_ caller: Caller, _ callers: [String]) -> String {
         if caller.group == "owned nodes" { return "an owned node may ask only" }
         return ["nodes": "node certificate", "newcomers": "machines that are joining"][callers[0]]
-            ?? "godwit ca issue --role"
+            ?? "godwit user invite"
     }
 
     private func failure(
