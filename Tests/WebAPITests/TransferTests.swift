@@ -1,4 +1,5 @@
 import Foundation
+import HTTPServer
 import JobClient
 import LinuxSystem
 import NIOCore
@@ -27,6 +28,12 @@ struct TransferTests {
         }
         try parser.finish()
         return String(decoding: found, as: UTF8.self)
+    }
+
+    @Test func `A download keeps its name, without characters that could end the header or name a folder`() {
+        #expect(Response.disposition(of: "a_1.csv") == "attachment; filename=\"a_1.csv\"")
+        #expect(Response.disposition(of: "ü #\"") == "attachment; filename=\"____\"; filename*=UTF-8''%C3%BC%20%23%22")
+        #expect(Response.disposition(of: "a\r\n/\\\u{202E}b") == "attachment; filename=\"a_____b\"")
     }
 
     @Test func `A form reads the same however it is cut, and not at all when its end is missing`() throws {

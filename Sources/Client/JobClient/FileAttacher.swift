@@ -110,9 +110,7 @@ final class FileAttacher {
         case .input: attachment.need = .input
         }
         guard let status = files.status(path), status.kind != .other else {
-            throw RPCFailure.local(
-                "there is no file or folder \(path) on this machine; correct `from`, or mount a path on the node"
-            )
+            throw files.failure(forMissing: path)
         }
         attachment.isFolder = status.kind == .folder
         attachment.isExecutable = status.isExecutable

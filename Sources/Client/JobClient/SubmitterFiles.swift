@@ -1,6 +1,6 @@
 import ForeignJobs
 import JobModel
-import Transport
+package import Transport
 
 /// The files that a submitter's jobs may name, by absolute paths.
 package protocol SubmitterFiles: Sendable {
@@ -12,6 +12,9 @@ package protocol SubmitterFiles: Sendable {
 
     /// The metadata of a path, following symbolic links; nil if the path does not exist.
     func status(_ path: String) -> FileStatus?
+
+    /// The error for a file that a job names but that is not among these, with the remedy that fits their source.
+    func failure(forMissing path: String) -> RPCFailure
 
     /// The text of a symbolic link and its final destination; nil for anything else, and for a dangling link.
     func link(at path: String) -> (text: String, destination: String)?
@@ -41,6 +44,12 @@ package struct FileStatus: Sendable {
 }
 
 extension SubmitterFiles {
+    package func failure(forMissing path: String) -> RPCFailure {
+        RPCFailure.local(
+            "there is no file or folder \(path) on this machine; correct `from`, or mount a path on the node"
+        )
+    }
+
     package func excluding(_ patterns: [String], in folder: String) -> (files: any SubmitterFiles, warning: String?) {
         (self, nil)
     }

@@ -81,12 +81,29 @@ extension Response {
         type: String,
         _ produce: @escaping @Sendable (@escaping Writer) async throws -> Void
     ) -> Self {
-        let safeCharacters = name.unicodeScalars.map { scalar in
-            scalar.isASCII && (scalar.properties.isAlphabetic || "0123456789.-".unicodeScalars.contains(scalar))
-                ? String(scalar) : "_"
+        stream(headers: ["content-type": type, "content-disposition": disposition(of: name)], produce)
+    }
+
+    /// The `Content-Disposition` of a download (RFC 6266): the name in UTF-8, and in ASCII for clients such as curl.
+    static func disposition(of name: String) -> String {
+        var plain = ""
+        var encoded = ""
+        for scalar in name.unicodeScalars.suffix(200) {
+            let properties = scalar.properties
+            if scalar.isASCII && (properties.isAlphabetic || "0123456789.-_".unicodeScalars.contains(scalar)) {
+                plain.unicodeScalars.append(scalar)
+                encoded.unicodeScalars.append(scalar)
+                continue
+            }
+            plain += "_"
+            // These could name a folder, or disguise the file's extension.
+            if properties.generalCategory == .control || properties.isBidiControl || scalar == "/" || scalar == "\\" {
+                encoded += "_"
+            } else {
+                for byte in String(scalar).utf8 { encoded += "%" + String(byte, radix: 16, uppercase: true) }
+            }
         }
-        let disposition = "attachment; filename=\"\(safeCharacters.suffix(200).joined())\""
-        return stream(headers: ["content-type": type, "content-disposition": disposition], produce)
+        return "attachment; filename=\"\(plain)\"" + (encoded == plain ? "" : "; filename*=UTF-8''\(encoded)")
     }
 
     static func stream(

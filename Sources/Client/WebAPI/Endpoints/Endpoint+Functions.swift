@@ -115,7 +115,8 @@ extension Endpoint {
                 output: .file(mediaType: "*/*")
             ) {
                 (address: WireCallAddress, call) in
-                try await results(of: address.id(call), call)
+                let shown = try await call.agent.call(.functionCallShow, .with { $0.call = address.name })
+                return try await results(of: shown.call, call)
             },
         ]
     }
@@ -128,8 +129,9 @@ extension Endpoint {
         request.idempotencyKey = try call.idempotencyKey ?? ""
         request.waitSeconds = options.returnResult && options.waitSeconds == 0 ? 60 : options.waitSeconds
         // Check the permission before receiving the upload, which may be large.
-        guard try await call.agent.call(.functionShow, .with { $0.function = options.function }).function.mayCall else {
-            throw RPCFailure(.forbidden, "you may not call this function; its owner can add your account to `callers`")
+        let function = try await call.agent.call(.functionShow, .with { $0.function = options.function }).function
+        guard function.mayCall else {
+            throw RPCFailure(.forbidden, "you may not call this function; its owner can add you to `callers`")
         }
         request.inputs = options.sample.map { name in .with { $0.sample = name } }
         let files = UploadedFiles(in: call.server.uploadSpace)
@@ -138,6 +140,9 @@ extension Endpoint {
             into: files,
             named: options.fileName.isEmpty ? "input" : options.fileName
         )
+        if paths.isEmpty, options.sample.isEmpty, !options.fileName.isEmpty, function.input != "none" {
+            throw RPCFailure(.invalid, "the file is empty; choose a file that has content")
+        }
         let submitter = SubmitterContext(user: "", userName: "", files: files)
         let reply = try await Submission(WireDocument(), by: submitter, through: call.agent).call(request, with: paths)
         var response = try Response.json(reply)
@@ -147,7 +152,7 @@ extension Endpoint {
             guard reply.call.state == "completed" else {
                 throw APIError(.conflict, "call \(reply.call.name) is \(reply.call.state): \(reply.call.message)")
             }
-            response = try await results(of: reply.call.id, call)
+            response = try await results(of: reply.call, call)
         }
         let location = "\(call.server.settings.basePath)api/v1/functions/\(reply.call.function)/calls/\(reply.call.id)"
         response.headers.add(name: "location", value: location)
@@ -199,10 +204,11 @@ extension Endpoint {
     }
 
     /// Downloads a call's results: a single file as it is, or several as a ZIP archive.
-    private static func results(of name: String, _ call: APICall) async throws -> Response {
+    private static func results(of run: WireFunctionCall, _ call: APICall) async throws -> Response {
+        let name = run.id
         let paths = try await call.agent.call(.functionResultList, .with { $0.call = name }).files.map(\.path)
         if paths.count == 1 { return result(paths[0], of: name, call) }
-        return .download(named: "results.zip", type: "application/zip") { write in
+        return .download(named: run.archiveName, type: "application/zip") { write in
             var zip = ZipWriter()
             for path in paths {
                 try await write(zip.begin(path, .file, mode: 0o644))
@@ -218,6 +224,15 @@ extension Endpoint {
             }
             try await write(zip.finish())
         }
+    }
+}
+
+extension WireFunctionCall {
+    /// A name such as `scan.png-classify-17.zip`, which differs also for calls whose inputs have the same name.
+    var archiveName: String {
+        let input: String = inputs.first.map { "\($0.prefix(100))-" } ?? ""
+        let words: [Substring] = name.split(whereSeparator: { $0 == "[" || $0 == "]" })
+        return input + words.joined(separator: "-") + ".zip"
     }
 }
 

@@ -119,10 +119,16 @@ final class UploadedFiles: SubmitterFiles {
     }
 
     private func requireDiskPath(_ path: String) throws -> String {
-        guard let file = diskPath(path), FileSystem.exists(file) else {
-            throw RPCFailure(.invalid, "\(path) was not uploaded; add it to the form as a part 'attachment'")
-        }
+        guard let file = diskPath(path), FileSystem.exists(file) else { throw failure(forMissing: path) }
         return file
+    }
+
+    func failure(forMissing path: String) -> RPCFailure {
+        guard let parts = Self.parts(of: path), parts.starts(with: base), parts.count > base.count else {
+            return RPCFailure(.invalid, "the job file names \(path); attach the file, and name it by a relative path")
+        }
+        let name = parts.dropFirst(base.count).joined(separator: "/")
+        return RPCFailure(.invalid, "the job file needs \(name); attach \(name) (in the API, as a part 'attachment')")
     }
 
     func read(_ path: String) throws -> [UInt8] { try disk.read(requireDiskPath(path)) }
