@@ -1,12 +1,12 @@
 // Functions and job templates, for people who only have files to process.
 
 import {asProblem, downloadAddress, idempotencyKey, path, postTo, queryText, send, session} from "../api.js";
-import {actButton, removeButton} from "../dialog.js";
+import {actButton, askButton, removeButton} from "../dialog.js";
 import {h, redraw} from "../dom.js";
 import {fileBrowser} from "../files.js";
 import {bytes, capitalized, count, duration, fullMoment, moment, none, now, sentence} from "../format.js";
 import {keep, read} from "../live.js";
-import {badge, button, card, dropTarget, empty, filePicker, input, link, loaded, notice} from "../parts.js";
+import {badge, button, card, dropTarget, empty, facts, filePicker, input, link, loaded, notice} from "../parts.js";
 import {address, addressWith, setQuery} from "../route.js";
 import {tableCard} from "../table.js";
 import {ownerDetails} from "./function-details.js";
@@ -46,17 +46,15 @@ export function catalogue() {
   };
 }
 
+/** @param {string} name */
+const labelOf = (name) => capitalized(name.toLowerCase().replaceAll("_", " "));
+
 /**
  * @param {Wire.Function.Parameter} parameter
  * @returns {Field}
  */
 function field({name = "", type, description, defaultValue, minimum, maximum, choices}) {
-  const common = {
-    name,
-    label: capitalized(name.toLowerCase().replaceAll("_", " ")),
-    hint: description,
-    value: defaultValue,
-  };
+  const common = {name, label: labelOf(name), hint: description, value: defaultValue};
   if (type === "boolean")
     return {
       ...common,
@@ -182,6 +180,20 @@ const inputsOf = ({inputs, inputCount = 0, name}) =>
   inputs ? inputs[0] + (inputCount > 1 ? ` and ${count(inputCount - 1, "other")}` : "") : name;
 
 /**
+ * The labels and values of a call's parameters. The form beside it may show other values.
+ * @param {Wire.Function} tool
+ * @param {Wire.FunctionCall} call
+ */
+function valuesOf({parameters: declared = []}, {parameters = {}}) {
+  const values = Object.entries(parameters).sort(([a], [b]) => a.localeCompare(b));
+  if (!values.length && declared.length) return [["Parameters", "Not available"]];
+  return values.map(([name, value]) => {
+    const isBoolean = declared.some((one) => one.name === name && one.type === "boolean");
+    return [labelOf(name), (isBoolean && {true: "Yes", false: "No"}[value]) || value || "(empty)"];
+  });
+}
+
+/**
  * The tool's own words are shown as they are.
  * @param {Wire.FunctionCall} call
  */
@@ -202,9 +214,10 @@ function resultCard(tool, id) {
         "div.actions",
         {role: "status"},
         badge(call.state),
-        inputsOf(call),
+        call.name,
         call.place && h("small", null, `Place: ${call.place}`),
       ),
+      facts({"Input file": call.inputs && inputsOf(call), ...Object.fromEntries(valuesOf(tool, call))}),
       call.warning && notice("warning", sentence(call.warning)),
       call.state === "completed" && results(call),
       call.state !== "completed" &&
@@ -218,11 +231,15 @@ function resultCard(tool, id) {
   return card("Result", loaded(read(path`functions/${tool.id}/calls/${id}`, {}, {...freshness, job: id}), content));
 }
 
-/** @type {Column<Wire.FunctionCall>[]} */
-const callColumns = [
+/** @type {(tool: Wire.Function) => Column<Wire.FunctionCall>[]} */
+const callColumns = (tool) => [
   {
     title: "Input",
-    cell: (call) => h("a", {href: addressWith({call: call.id}), onclick: () => scrollTo(0, 0)}, inputsOf(call)),
+    kind: "text",
+    cell: (call) => [
+      h("a", {href: addressWith({call: call.id}), onclick: () => scrollTo(0, 0)}, inputsOf(call)),
+      valuesOf(tool, call).map(([label, value]) => h("div.muted", null, ` ${label}: ${value}`)),
+    ],
   },
   {title: "State", cell: (call) => badge(call.state)},
   {title: "Started", cell: (call) => moment(call.arrivedUnixSeconds)},
@@ -239,8 +256,14 @@ const callColumns = [
 /** @param {Wire.Function} tool */
 function ownerActions({id, name, state, counts}) {
   const post = postTo(path`functions/${id}`);
+  const retrying = {
+    title: `Retry ${count(counts?.failed ?? 0, "failed run")}?`,
+    text: "This includes the runs of other callers, and runs that ended with a final exit code and may fail again.",
+    verb: "Retry",
+  };
   return [
-    counts?.failed && actButton("Retry failed runs", () => post("retry", "The failed runs are started again.")),
+    counts?.failed &&
+      askButton("Retry failed runs", retrying, () => post("retry", "The failed runs are started again.")),
     state === "paused"
       ? actButton("Resume", () => post("resume", `${name} is resumed.`))
       : actButton("Pause", () => post("pause", `${name} is paused.`)),
@@ -262,7 +285,7 @@ export function functionView({name, query}) {
       tool.message && notice("warning", sentence(tool.message)),
       h("div.halves.editor", null, tool.mayCall && runCard(tool), resultCard(tool, query.call)),
       loaded(read(path`functions/${tool.id}/calls`, {}, freshness), ({calls}) =>
-        tableCard("Recent runs", callColumns, calls),
+        tableCard("Recent runs", callColumns(tool), calls),
       ),
       tool.mayManage && ownerDetails(tool),
     ]),

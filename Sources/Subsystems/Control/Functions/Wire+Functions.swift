@@ -61,7 +61,7 @@ extension JobRecord {
 
     /// Describes a call for a reply.
     ///
-    /// The decrypted specification supplies the file names.
+    /// The decrypted specification supplies the file names and the parameters' values.
     func wireCall(for call: RPCCall, decrypted: JobSpecification?) -> WireFunctionCall {
         var wire = WireFunctionCall()
         wire.id = id.rawValue
@@ -70,6 +70,9 @@ extension JobRecord {
         wire.caller = caller?.rawValue ?? ""
         wire.state = state.isFinal ? state.rawValue : state.mayHaveContainer ? "running" : "queued"
         wire.inputs = (decrypted?.files.call?.inputs ?? []).prefix(10).map(\.name)
+        if let decrypted, !hasRedactedEnvironment {
+            for variable in decrypted.parameterValues { wire.parameters[variable.name] = variable.value }
+        }
         wire.inputCount = UInt32(clamping: specification.files.call?.inputs.count ?? 0)
         wire.attempts = UInt32(clamping: incarnation.rawValue)
         wire.arrivedUnixSeconds = submitted.seconds
