@@ -1,13 +1,13 @@
 // The frame around all views: navigation, the session, and drawing.
 
 import {asProblem, isAdmin, mayCall, maySubmit, mayView, resumeSession, session, signOut} from "./api.js";
-import {attempt, closeDialog} from "./dialog.js";
+import {attempt, closeDialog, dropOldToasts} from "./dialog.js";
 import {byId, h, redraw, render} from "./dom.js";
 import {capitalized} from "./format.js";
 import {icon} from "./icons.js";
 import {outage, read, settle} from "./live.js";
 import {empty, loaded, notice} from "./parts.js";
-import {address, route} from "./route.js";
+import {address, route, viewName} from "./route.js";
 import {enter, signInView} from "./views/sign-in.js";
 
 /** @typedef {(route: Route) => View} Draw */
@@ -278,12 +278,13 @@ function draw() {
   render(byId("app"), session.state === "in" ? frame() : signInView());
   settle();
   isFirstViewShown ||= session.state === "in" && !document.querySelector("[aria-busy=true]");
-  const view = `${route().section}/${route().name}`;
+  const view = viewName();
   if (shownView && shownView !== view) {
     // A screen reader then announces the new view.
     byId("title")?.focus();
     scrollTo(0, 0);
     closeDialog();
+    dropOldToasts();
     setMenu(false);
   }
   shownView = view;

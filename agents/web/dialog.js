@@ -5,23 +5,33 @@ import {byId, h, render} from "./dom.js";
 import {message, sentence} from "./format.js";
 import {refresh} from "./live.js";
 import {button, input, notice} from "./parts.js";
-import {address} from "./route.js";
+import {address, viewName} from "./route.js";
 
 const dialog = /** @type {HTMLDialogElement} */ (byId("dialog"));
 
 export const nameField = {name: "name", label: "Name", required: true};
 
 /**
- * Reports a result. A failure stays until it is dismissed.
+ * Reports a result. A failure or warning stays until it is dismissed, or its view is left.
  * @param {string} text
  * @param {Tone} tone
  */
 export function toast(text, tone = "good") {
   const element = document.createElement("div");
   render(element, [notice(tone, sentence(text)), button("Dismiss", () => element.remove(), "quiet")]);
+  for (const other of toasts()) if (other.textContent === element.textContent) other.remove();
   byId("toasts").append(element);
   if (byId("toasts").childElementCount > 3) byId("toasts").firstChild?.remove();
   if (tone === "good") setTimeout(() => element.remove(), 8000);
+  // An action may go to another view right after its report, which then belongs to that view.
+  else queueMicrotask(() => Object.assign(element.dataset, {view: viewName()}));
+}
+
+const toasts = () => /** @type {HTMLElement[]} */ ([...byId("toasts").children]);
+
+/** Removes the failures and warnings of other views. */
+export function dropOldToasts() {
+  for (const element of toasts()) if (element.dataset.view && element.dataset.view !== viewName()) element.remove();
 }
 
 /**

@@ -1,9 +1,9 @@
 // A browser for the files of a volume, a dataset or a call's results.
 
 import {asProblem, downloadAddress, queryText, request, send} from "./api.js";
-import {ask, attempt} from "./dialog.js";
+import {ask, attempt, show} from "./dialog.js";
 import {h, redraw} from "./dom.js";
-import {bytes, count, moment} from "./format.js";
+import {bytes, count, moment, sentence} from "./format.js";
 import {icon} from "./icons.js";
 import {keep, read, refresh} from "./live.js";
 import {button, dropTarget, empty, filePicker, loaded} from "./parts.js";
@@ -115,29 +115,41 @@ function columns(store, hasTimes = false) {
 }
 
 /**
- * Uploads files one after the other, and asks before it replaces any.
+ * Replaces the remedy that names an option of the API.
+ * @param {string} refusal
+ */
+const forPage = (refusal) =>
+  refusal.replace(/add replace=true, or name another path/, "upload it again to replace it, or rename it");
+
+/**
+ * Uploads files one after the other, asks before it replaces any, and names those that were refused.
  * @param {Store} store
  * @param {string} prefix
  * @param {Wire.FileEntry[]} listed
  */
 function uploader(store, prefix, listed) {
   const state = keep(`upload ${store.resource}`, () => ({progress: ""}));
-  /** @type {(files: File[], replaced: File[]) => Promise<string>} */
+  /** @type {(files: File[], replaced: File[]) => Promise<string | void>} */
   const upload = async (files, replaced) => {
-    try {
-      for (const [index, file] of files.entries()) {
-        state.progress = `Uploading ${index + 1} of ${files.length}…`;
-        redraw();
-        await send(
-          "PUT",
-          fileResource(store, prefix + file.name) + queryText({replace: replaced.includes(file)}),
-          file,
-        );
+    const refusals = [];
+    for (const [index, file] of files.entries()) {
+      state.progress = `Uploading ${index + 1} of ${files.length}…`;
+      redraw();
+      const query = queryText({replace: replaced.includes(file)});
+      try {
+        await send("PUT", fileResource(store, prefix + file.name) + query, file);
+      } catch (error) {
+        const reason = h("div.tone.bad", null, sentence(forPage(asProblem(error).message)));
+        refusals.push(h("li", null, h("span", null, h("strong", null, file.name), reason)));
       }
-    } finally {
-      state.progress = "";
     }
-    return `Uploaded ${count(files.length, "file")}.`;
+    state.progress = "";
+    const total = count(files.length, "file");
+    if (!refusals.length) return `Uploaded ${total}.`;
+    show(`Uploaded ${files.length - refusals.length} of ${total}`, [
+      h("p.muted", null, `Not uploaded to ${store.name}:`),
+      h("ul.files", null, refusals),
+    ]);
   };
   /** @param {File[]} files */
   const receive = (files) => {

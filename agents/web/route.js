@@ -35,3 +35,6 @@ export function setQuery(changes) {
   history.replaceState(null, "", addressWith(changes));
   redraw();
 }
+
+/** Identifies the current view, whatever its tab and filters are. */
+export const viewName = () => `${route().section}/${route().name}`;

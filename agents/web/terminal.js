@@ -49,6 +49,31 @@ async function loadXterm() {
   };
 }
 
+/**
+ * xterm.js 3 reads only keys and compositions, but phone keyboards and dead keys also insert text directly.
+ * @param {any} terminal
+ * @param {(text: string) => void} type
+ */
+function passInsertedText(terminal, type) {
+  /** @type {HTMLTextAreaElement} */
+  const field = terminal.textarea;
+  // A key that xterm.js has sent must not arrive again as inserted text.
+  terminal.on("keypress", (/** @type {string} */ _, /** @type {Event} */ event) => event.preventDefault());
+  // xterm.js reads a composition one task after its end, together with the text that has followed it.
+  let isCompositionPending = false;
+  field.addEventListener("compositionend", () => {
+    isCompositionPending = true;
+    setTimeout(() => {
+      isCompositionPending = false;
+    });
+  });
+  field.addEventListener("beforeinput", (event) => {
+    if (event.inputType !== "insertText" || !event.data || event.isComposing || isCompositionPending) return;
+    event.preventDefault();
+    type(event.data);
+  });
+}
+
 /** @type {(() => any) | undefined} */
 let makeTerminal;
 
@@ -93,7 +118,10 @@ async function connect(box, address, signal) {
     for (let start = 0; start < data.length; start += inputLimit) send(data.subarray(start, start + inputLimit));
   };
   if (terminal.onData) terminal.onData(type);
-  else terminal.on("data", type);
+  else {
+    terminal.on("data", type);
+    passInsertedText(terminal, type);
+  }
 
   const decoder = new TextDecoder();
   let backlog = "";

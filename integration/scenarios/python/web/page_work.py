@@ -40,7 +40,7 @@ def upload(page: Page, name: str, text: str) -> None:
 
 
 def volume_files(cluster: Cluster) -> None:
-    """A file is uploaded, shown as text, replaced only after a question, and downloaded."""
+    """A file is uploaded, shown as text, replaced only after a question, and keeps its name; a refusal stops no other."""
     with web(cluster) as server:
         busy_cluster.add_volume(cluster)
         page = server.sign_in()
@@ -55,6 +55,26 @@ def volume_files(cluster: Cluster) -> None:
         page.get_by_role("dialog").get_by_role("button", name="Replace").click()
         page.get_by_role("cell", name=re.compile(r"^6\sB$")).wait_for()
         expect(download(page, "link", f"Download {name}") == "second", "the download differs from the upload")
+        for other in name, "张伟.csv":
+            if other != name:
+                upload(page, other, "x")
+            with page.expect_download() as started:
+                page.get_by_role("link", name=f"Download {other}").click()
+            # Chromium replaces what some file systems forbid.
+            saved = started.value.suggested_filename
+            expect(saved == re.sub("[<>]", "_", other), f"{other} is saved as {saved}")
+
+        # The page has not listed this file yet, so it does not ask to replace it, and the server refuses.
+        (taken := cluster.folder / "taken.csv").write_text("x")
+        cluster.godwit("volume", "put", "notes", taken)
+        several = [{"name": one, "mimeType": "", "buffer": b"y"} for one in ("first.csv", taken.name, "last.csv")]
+        page.get_by_label("Upload files").set_input_files(several)
+        dialog = page.get_by_role("dialog")
+        dialog.get_by_role("heading", name="Uploaded 2 of 3 files").wait_for()
+        refused = dialog.get_by_role("listitem").locator("strong").all_inner_texts()
+        expect(refused == [taken.name], f"the page names {refused} as left out")
+        dialog.get_by_role("button", name="Close").click()
+        page.get_by_role("link", name="last.csv", exact=True).wait_for()
         # A link must not be able to send an upload to another resource.
         visit(page, "volumes/notes?path=../../notes/files")
         upload(page, "elsewhere.txt", "x")
@@ -86,6 +106,40 @@ def dataset_files(cluster: Cluster) -> None:
         derive(cluster, "measure", "measures", "cohort")
         visit(page, "jobs/measure?tab=results")
         expect(download(page, "link", "Download result") == "<b>1</b>\n", "the job's result differs")
+
+
+def tool_runs(cluster: Cluster) -> None:
+    """A missing attachment and an empty input are named, and a result and its archive say what they were made from."""
+    with web(cluster) as server:
+        page = server.sign_in()
+        visit(page, "submit")
+        text = 'cd "$TMP_OUTPUT_DIR"; echo "$LIMIT" >a.txt; echo >b.txt'
+        limit = {"name": "LIMIT", "type": "number", "default": 140}
+        tool = script(cluster, text, function="bp", parameters=[limit])
+        lacking = tool | {"image": attach_image(cluster, page), "files": [{"from": "./bp.py", "to": "/bp.py"}]}
+        editor = page.get_by_role("textbox", name="Job file")
+        editor.fill(json.dumps(lacking))
+        page.get_by_text("attach bp.py").wait_for()
+        editor.fill("")
+
+        cluster.godwit("function", "apply", "-", text=json.dumps(tool))
+        visit(page, "catalogue/bp")
+        name = "Müller März #1.csv"
+        files = [{"name": one, "mimeType": "", "buffer": data} for one, data in (("empty.csv", b""), (name, b"x"))]
+        page.get_by_label("Choose files").set_input_files(files)
+        page.get_by_label("Limit").fill("160.5")
+        page.get_by_role("button", name="Run 2 files").click()
+        page.get_by_role("listitem").filter(has_text="empty.csv").get_by_text("The file is empty").wait_for()
+        page.get_by_text("The results expire").wait_for()
+        page.reload()
+        for value in name, "160.5":
+            page.get_by_role("definition").filter(has_text=value).wait_for()
+        page.get_by_role("row").filter(has_text=name).get_by_text("Limit: 160.5").wait_for()
+        with page.expect_download() as started:
+            page.get_by_role("link", name="Download all").click()
+        saved = started.value.suggested_filename
+        expect(saved == f"{name}-bp-1.zip", f"the results are saved as {saved}")
+        cluster.godwit("function", "remove", "bp")
 
 
 def terminal(cluster: Cluster) -> None:
@@ -124,6 +178,8 @@ def terminal(cluster: Cluster) -> None:
         state_in_title(page, "Running").wait_for()
         page.get_by_role("link", name="Terminal").click()
         run("echo $PLACE-$((6 * 7))", rb"main-42")
+        # Playwright inserts the characters that its keyboard lacks, as a phone does.
+        run("echo ä ö-$((6 * 7))", "\nä ö-42".encode())
         wide = run("/bin/stty size", rb"\d+ \d+\r")
         photograph(page, "light-terminal")
         page.set_viewport_size({"width": 1000, "height": 700})
@@ -190,4 +246,4 @@ def stack(cluster: Cluster) -> None:
         cluster.godwit("service", "remove", "alone")
 
 
-CHECKS = [start, volume_files, dataset_files, terminal, manual, stack]
+CHECKS = [start, volume_files, dataset_files, tool_runs, terminal, manual, stack]
