@@ -412,6 +412,12 @@ package nonisolated struct WireFunctionCall: @unchecked Sendable {
     set {_uniqueStorage()._resultsExpireUnixSeconds = newValue}
   }
 
+  /// the values that it runs with, also defaults; shown to those who get `inputs`
+  package var parameters: Dictionary<String,String> {
+    get {_storage._parameters}
+    set {_uniqueStorage()._parameters = newValue}
+  }
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -1149,7 +1155,7 @@ nonisolated extension WireFunction.Counts: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".FunctionCall"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0\u{1}warning\0\u{1}place\0\u{3}failure_message\0\u{3}results_expire_unix_seconds\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}name\0\u{1}function\0\u{1}caller\0\u{1}state\0\u{1}message\0\u{1}inputs\0\u{3}input_count\0\u{1}attempts\0\u{3}arrived_unix_seconds\0\u{3}started_unix_seconds\0\u{3}ended_unix_seconds\0\u{3}deadline_unix_seconds\0\u{1}node\0\u{1}output\0\u{1}warning\0\u{1}place\0\u{3}failure_message\0\u{3}results_expire_unix_seconds\0\u{1}parameters\0")
 
   fileprivate class _StorageClass {
     var _id: String = String()
@@ -1171,6 +1177,7 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
     var _place: String = String()
     var _failureMessage: String = String()
     var _resultsExpireUnixSeconds: Double = 0
+    var _parameters: Dictionary<String,String> = [:]
 
       // This property is used as the initial default value for new instances of the type.
       // The type itself is protecting the reference to its storage via CoW semantics.
@@ -1200,6 +1207,7 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
       _place = source._place
       _failureMessage = source._failureMessage
       _resultsExpireUnixSeconds = source._resultsExpireUnixSeconds
+      _parameters = source._parameters
     }
   }
 
@@ -1237,6 +1245,7 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
         case 17: try { try decoder.decodeSingularStringField(value: &_storage._place) }()
         case 18: try { try decoder.decodeSingularStringField(value: &_storage._failureMessage) }()
         case 19: try { try decoder.decodeSingularDoubleField(value: &_storage._resultsExpireUnixSeconds) }()
+        case 20: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &_storage._parameters) }()
         default: break
         }
       }
@@ -1302,6 +1311,9 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
       if _storage._resultsExpireUnixSeconds.bitPattern != 0 {
         try visitor.visitSingularDoubleField(value: _storage._resultsExpireUnixSeconds, fieldNumber: 19)
       }
+      if !_storage._parameters.isEmpty {
+        try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: _storage._parameters, fieldNumber: 20)
+      }
     }
     try unknownFields.traverse(visitor: &visitor)
   }
@@ -1330,6 +1342,7 @@ nonisolated extension WireFunctionCall: SwiftProtobuf.Message, SwiftProtobuf._Me
         if _storage._place != rhs_storage._place {return false}
         if _storage._failureMessage != rhs_storage._failureMessage {return false}
         if _storage._resultsExpireUnixSeconds != rhs_storage._resultsExpireUnixSeconds {return false}
+        if _storage._parameters != rhs_storage._parameters {return false}
         return true
       }
       if !storagesAreEqual {return false}

@@ -77,6 +77,7 @@ package nonisolated struct WireInviteRequest: Sendable {
   /// empty: the leader's
   package var site: String = String()
 
+  /// for an existing user: `same` keeps the known role; empty too, or gives submit
   package var role: String = String()
 
   package var useLimit: UInt32 = 0

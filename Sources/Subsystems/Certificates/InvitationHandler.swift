@@ -117,12 +117,12 @@ struct InvitationHandler: Sendable {
         return invitation
     }
 
-    /// The role that an existing user keeps; a default could promote them.
-    private func currentRole(of name: UserID, invitedBy user: UserID) async throws -> UserRole {
+    /// The role that an existing user keeps. Only a request for a certificate may assume one, as in 0.5.0.
+    private func currentRole(of name: UserID, invitedBy user: UserID, default assumed: UserRole?) async throws -> UserRole {
         // Only administrators invite users.
         if name == user { return .admin }
         let state = await replica.state
-        guard let role = state.knownRoles(at: certifier.now())[name] else {
+        guard let role = state.knownRoles(at: certifier.now())[name] ?? assumed else {
             throw RPCFailure(
                 .invalid,
                 "the cluster does not know the role of user \(quoted(name.rawValue)); choose one with --role"
@@ -134,8 +134,10 @@ struct InvitationHandler: Sendable {
     private func grant(of request: WireInviteRequest, by user: UserID) async throws -> Invitation.Grant {
         if !request.user.isEmpty {
             let name = UserID(rawValue: request.user)
-            guard request.role.isEmpty, request.isExistingUser else { return .user(name: name, role: request.role) }
-            let role = try await currentRole(of: name, invitedBy: user)
+            guard request.role.isEmpty || request.role == "same", request.isExistingUser else {
+                return .user(name: name, role: request.role)
+            }
+            let role = try await currentRole(of: name, invitedBy: user, default: request.role.isEmpty ? .submit : nil)
             return .user(name: name, role: role.rawValue)
         }
         let site = request.site.isEmpty ? certifier.nodeInfo.site : SiteID(rawValue: request.site)

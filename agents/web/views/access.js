@@ -55,8 +55,9 @@ export function inviteButton(kind) {
       ? "You get a link to send to that person. It works once, within a day."
       : "You get a command to run on the new machine. An owned node runs only your jobs, and needs no root.";
   return askButton(title, {title, text, fields, verb: "Invite"}, async ({existing, ...values}) => {
+    const role = values.role || (existing ? "same" : "");
     /** @type {Wire.InviteReply} */
-    const {token = "", invitation} = await send("POST", "invitations", {...values, isExistingUser: !!existing});
+    const {token = "", invitation} = await send("POST", "invitations", {...values, role, isExistingUser: !!existing});
     const expiry = invitation?.expiresUnixSeconds;
     if (kind === "node") return showSecret("Command", `godwitd join ${token}`, expiry);
     showSecret("Link", linkTo(token), expiry, [

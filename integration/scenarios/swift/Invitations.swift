@@ -125,7 +125,9 @@ struct Invitations: Scenario {
         try await lab.refused("godwit secret list", as: "ada", because: "submit")
         let kept = try await lab.done("godwit user invite ada --existing -o json")
         try expect(kept.contains(#""role":"read""#), "--existing has changed the role: \(kept)")
-        try await lab.refused("godwit user invite stranger --existing", because: "--role")
+        try await lab.refused("godwit user invite stranger --existing --link https://lab.example", because: "--role")
+        let assumed = try await lab.done("godwit user invite stranger --existing -o json")
+        try expect(assumed.contains(#""role":"submit""#), "the default of 0.5.0 has changed: \(assumed)")
         lab.run.note("a user joined under another leader than the one that invited her")
     }
 

@@ -152,7 +152,7 @@ struct UserInvite: GodwitCommand {
     @Option(
         help: ArgumentHelp(
             "The user's role: read, call (only calls functions), submit or admin. Default: submit, or with "
-                + "--existing the role that 'user list' shows.",
+                + "--existing the role that 'user list' shows, if any.",
             valueName: "role"
         )
     )
@@ -189,7 +189,7 @@ struct UserInvite: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireInviteRequest.with {
             $0.user = name
-            $0.role = role ?? (existing ? "" : "submit")
+            $0.role = role ?? (!existing ? "submit" : link == nil ? "" : "same")
             $0.useLimit = 1
             $0.isExistingUser = existing
             $0.lifetimeSeconds = lifetime?.inSeconds ?? 86_400
