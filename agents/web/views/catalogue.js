@@ -105,6 +105,11 @@ function runCard(tool) {
     /** @type {Input[]} */
     const inputs = form.inputs.length || form.failure ? [...form.inputs] : [{name: "", key: form.key}];
     for (const [index, one] of inputs.entries()) {
+      // If the input is optional, the server would take an empty body for a run without input.
+      if (one.file?.size === 0) {
+        one.failure = "The file is empty; choose a file that has content.";
+        continue;
+      }
       form.progress = one.file ? `Uploading ${index + 1} of ${inputs.length}…` : "Starting…";
       redraw();
       try {

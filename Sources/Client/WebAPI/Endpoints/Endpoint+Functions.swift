@@ -140,7 +140,8 @@ extension Endpoint {
             into: files,
             named: options.fileName.isEmpty ? "input" : options.fileName
         )
-        if paths.isEmpty, options.sample.isEmpty, !options.fileName.isEmpty, function.input != "none" {
+        // If the input is optional, an empty body means no input, as in 0.5.0.
+        if paths.isEmpty, options.sample.isEmpty, !options.fileName.isEmpty, function.input == "required" {
             throw RPCFailure(.invalid, "the file is empty; choose a file that has content")
         }
         let submitter = SubmitterContext(user: "", userName: "", files: files)
