@@ -117,8 +117,12 @@ struct InvitationHandler: Sendable {
         return invitation
     }
 
-    /// The role that an existing user keeps. Only a request for a certificate may assume one, as in 0.5.0.
-    private func currentRole(of name: UserID, invitedBy user: UserID, default assumed: UserRole?) async throws -> UserRole {
+    /// The role that an existing user keeps; only a request for a certificate may assume one, as in 0.5.0.
+    private func currentRole(
+        of name: UserID,
+        invitedBy user: UserID,
+        default assumed: UserRole?
+    ) async throws -> UserRole {
         // Only administrators invite users.
         if name == user { return .admin }
         let state = await replica.state
