@@ -79,7 +79,7 @@ struct RemedyTests {
 
     /// Why a command line would be refused for what it says; that something is still to be filled in is no reason.
     private static func problem(with text: String) -> String? {
-        var words = text.split(separator: " ").map(String.init)
+        var words = text.replacing("--role x", with: "--role read").split(separator: " ").map(String.init)
         let program = words.removeFirst()
         // "godwitd 1.0.0" is a program and its version; a command that is filled in whole is tried where its words
         // stand.

@@ -339,3 +339,14 @@ extension Flow {
         return variables?.last?.name == JobRecord.indexVariable ? .task : .job
     }
 }
+
+extension JobRecord {
+    /// The command whose `remove` ends this record; nil if `job cancel` does.
+    package var removalCommandGroup: String? {
+        switch role {
+        case .service, .stack: specification.isWorkspace ? "workspace" : "service"
+        case .function: "function"
+        default: nil
+        }
+    }
+}

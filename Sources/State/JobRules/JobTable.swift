@@ -263,7 +263,7 @@ extension JobTable {
                 return acceptance
             }
         }
-        if let holder = conflictingJob(named: name, for: submission.submitter, in: cluster)?.id {
+        if let holder = conflictingJob(named: name, for: submission.submitter, in: cluster) {
             throw .nameTaken(name, by: holder)
         }
         guard records[submission.id] == nil else {
@@ -354,12 +354,14 @@ extension JobTable {
 
 extension Refusal {
     /// Refuses a name that is in use; the first words must not change, because the CLI of release 0.4.0 matches them.
-    fileprivate static func nameTaken(_ name: String, by holder: JobID) -> Refusal {
-        Refusal(
+    fileprivate static func nameTaken(_ name: String, by holder: JobRecord) -> Refusal {
+        let remedy =
+            holder.removalCommandGroup.map { "delete that \($0) with `godwit \($0) remove \(name)`" }
+            ?? "end that job with `godwit job cancel \(name)`"
+        return Refusal(
             .conflict,
-            "The name '\(name)' belongs to job \(holder), which has not ended. Choose another name, or end that job with "
-                + "`godwit job cancel \(name)`.",
-            reason: Reason(.nameTaken, job: holder)
+            "The name '\(name)' belongs to job \(holder.id), which has not ended. Choose another name, or \(remedy).",
+            reason: Reason(.nameTaken, job: holder.id)
         )
     }
 }

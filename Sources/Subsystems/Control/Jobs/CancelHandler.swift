@@ -54,10 +54,8 @@ struct CancelHandler: Sendable {
 
     /// Refuses a service, stack, workspace or function, since cancelling one would delete it with its history.
     private static func requireJob(_ record: JobRecord, for user: UserID) throws {
-        let roles: [JobRole] = [.service, .stack, .function]
-        guard roles.contains(record.role), !record.state.isFinal else { return }
+        guard let group = record.removalCommandGroup, !record.state.isFinal else { return }
         let noun: String = record.specification.isWorkspace ? "workspace" : record.role.noun
-        let group: String = record.role == .stack ? "service" : noun
         let name = record.specification.name
         // A name may mean something else to another user.
         let isNamed = record.submitter == user && !record.specification.isWorkspace
