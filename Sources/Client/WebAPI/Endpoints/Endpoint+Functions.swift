@@ -115,8 +115,7 @@ extension Endpoint {
                 output: .file(mediaType: "*/*")
             ) {
                 (address: WireCallAddress, call) in
-                let shown = try await call.agent.call(.functionCallShow, .with { $0.call = address.name })
-                return try await results(of: shown.call, call)
+                try await results(of: address.id(call), call)
             },
         ]
     }
@@ -153,7 +152,7 @@ extension Endpoint {
             guard reply.call.state == "completed" else {
                 throw APIError(.conflict, "call \(reply.call.name) is \(reply.call.state): \(reply.call.message)")
             }
-            response = try await results(of: reply.call, call)
+            response = try await results(of: reply.call.id, call)
         }
         let location = "\(call.server.settings.basePath)api/v1/functions/\(reply.call.function)/calls/\(reply.call.id)"
         response.headers.add(name: "location", value: location)
@@ -205,10 +204,10 @@ extension Endpoint {
     }
 
     /// Downloads a call's results: a single file as it is, or several as a ZIP archive.
-    private static func results(of run: WireFunctionCall, _ call: APICall) async throws -> Response {
-        let name = run.id
+    private static func results(of name: String, _ call: APICall) async throws -> Response {
         let paths = try await call.agent.call(.functionResultList, .with { $0.call = name }).files.map(\.path)
         if paths.count == 1 { return result(paths[0], of: name, call) }
+        let run = try await call.agent.call(.functionCallShow, .with { $0.call = name }).call
         return .download(named: run.archiveName, type: "application/zip") { write in
             var zip = ZipWriter()
             for path in paths {
