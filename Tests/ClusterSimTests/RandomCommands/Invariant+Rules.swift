@@ -89,7 +89,9 @@ extension Invariant {
         .change("CPU time counts as progress or as lost") { old, new in
             new.ledger.total + new.lost >= old.ledger.total + old.lost || new.state == .suspended
         },
-        .change("a deadline has one outcome") { old, new in old.metDeadline == nil || new.metDeadline == old.metDeadline
+        .cluster("a deadline has one outcome until it is updated") { step in
+            step.acceptance.decisions.contains { $0.decision.reason?.code.rawValue == "updated" }
+                || step.jobs.allSatisfy { $0.old?.metDeadline == nil || $0.new.metDeadline == $0.old?.metDeadline }
         },
     ]
 
