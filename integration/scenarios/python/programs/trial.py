@@ -216,6 +216,8 @@ class Trial:
         files = list(self.differences)
         if (self.plan.place, self.plan.fault) == ("mount", "lost node") and "Check its results" in self.warnings():
             files = [file for file in files if is_older(self.run.place.folder / file, self.fault_times[-1])]
+            # xz keeps an input whose half-written output exists.
+            files = [file for file in files if f"/{file}.xz" not in self.warnings()]
         return not files or are_named(files, self.warnings())
 
     def warnings(self) -> str:
