@@ -28,6 +28,7 @@ struct InvitationHandler: Sendable {
         if credential?.isJobToken == true {
             throw RPCFailure(.forbidden, "a job cannot invite nodes; use your own login")
         }
+        let isRoleAssumed: Bool = await assumesRole(in: request, by: call.peer)
         // If this is a repeated request, the invitation already exists, even after a change of leader.
         if await replica.state.invitations[id]?.keyHash != request.keyHash {
             var invitation = try await validatedInvitation(request, by: UserID(rawValue: call.peer.commonName))
@@ -48,6 +49,12 @@ struct InvitationHandler: Sendable {
                 reply.warnings = state.shares.accounts.filter { $0.hasMember(name) }.prefix(10).map {
                     "Whoever joins as \(name) is a member of account '\($0.name)', with its grants and shared work."
                 }
+            }
+            if isRoleAssumed {
+                reply.warnings.append(
+                    "The cluster does not know the role of user \(request.user), so this invitation gives `submit`. "
+                        + "For another role, run `godwit invite revoke \(id)`, and invite the user with --role."
+                )
             }
             if invitation.origins == nil, credential?.origins.contains(where: \.isToken) == true {
                 reply.warnings.append(
@@ -115,6 +122,12 @@ struct InvitationHandler: Sendable {
         if let refusal = dryRunState.refusal(forCreatorOf: invitation) { throw refusal }
         invitation.authority = try await authority(for: invitation)
         return invitation
+    }
+
+    /// Whether an existing user gets the default role, which may be higher than the one that they had.
+    private func assumesRole(in request: WireInviteRequest, by caller: PeerIdentity) async -> Bool {
+        guard request.isExistingUser, request.role.isEmpty, request.user != caller.commonName else { return false }
+        return await replica.state.knownRoles(at: certifier.now())[UserID(rawValue: request.user)] == nil
     }
 
     /// The role that an existing user keeps; only a request for a certificate may assume one, as in 0.5.0.

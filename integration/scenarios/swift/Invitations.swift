@@ -128,6 +128,8 @@ struct Invitations: Scenario {
         try await lab.refused("godwit user invite stranger --existing --link https://lab.example", because: "--role")
         let assumed = try await lab.done("godwit user invite stranger --existing -o json")
         try expect(assumed.contains(#""role":"submit""#), "the default of 0.5.0 has changed: \(assumed)")
+        try expect(assumed.contains("does not know the role"), "a role was assumed without a warning: \(assumed)")
+        try expect(!kept.contains("does not know the role"), "a known role has a warning: \(kept)")
         lab.run.note("a user joined under another leader than the one that invited her")
     }
 
