@@ -99,6 +99,17 @@ struct ManagedSiteTests {
         #expect(await names == [])
     }
 
+    @Test func aSiteIsNotCreatedAgainInAnotherRegion() async throws {
+        _ = try await bench.create(file, cloud)
+        let elsewhere = InMemoryProvider()
+        let refusal = await failure { _ = try await bench.create(file, elsewhere) }
+        #expect(await elsewhere.machines.isEmpty)
+
+        try FileSystem.removeAll(String(try #require(refusal.firstMatch(of: /anew, delete (\S+)/)).1))
+        try await bench.create(file, elsewhere).destroy()
+        #expect(try await bench.create(file, elsewhere).inventory().machines.count == 2)
+    }
+
     @Test func aForeignMachineKeepsTheNetworkAndIsNotTouched() async throws {
         let site = try await bench.create(file, cloud)
         let launch = LaunchParameters(className: "", options: try await site.options(for: file.classes[0]))

@@ -50,6 +50,11 @@ struct CloudRecords: Sendable {
         return try await Self.keygen(["-y", "-f", path]).split(separator: " ").prefix(2).joined(separator: " ")
     }
 
+    // MARK: Networks
+
+    /// A file that exists from the creation of a site's network until the site is destroyed.
+    func networkMarker(of site: SiteID) -> String { "\(folder)/\(site).network" }
+
     // MARK: Machines
 
     /// The token of a machine that was requested and may not be listed yet.

@@ -1,10 +1,13 @@
+import ClusterFile
 import ClusterModel
+import LinuxSystem
 import Providers
 
 extension ManagedSite {
     /// Removes all that the cluster has in this cloud, also of sites and nodes that the file no longer lists.
     package func destroy() async throws(SetupFailure) {
         _ = try await ownResources()
+        bestEffort("forget a site's network") { try FileSystem.removeAll(records.networkMarker(of: site.name)) }
         // A second round finds the machines that the cloud had not listed yet, and that held their network back.
         for isLast in [false, true] {
             // The permanent machines go first, because their autoscaler would replace the others.

@@ -1,5 +1,6 @@
 package import ClusterFile
 import ClusterModel
+import LinuxSystem
 package import Providers
 import Synchronization
 
@@ -188,11 +189,19 @@ package final class ManagedSite: SiteCloud {
     /// Makes the network once in a run, and returns the options that put a machine into it.
     private func networkOptions() async throws(SetupFailure) -> [String: String] {
         if let known = placement.withLock({ $0 }) { return known }
-        _ = try await ownResources()
+        let marker: String = records.networkMarker(of: site.name)
+        if try await ownResources().isEmpty, FileSystem.exists(marker) {
+            throw SetupFailure(
+                "site \(site.name) was created earlier, but its cloud now has nothing of this cluster. If you have "
+                    + "changed its region or account, its machines in the old one still cost money: change that back, "
+                    + "or delete them there. To create the site anew, delete \(marker)"
+            )
+        }
         let network = try network()
         let options = try await wait(for: "the network", within: limits.request) {
             try await provider.createNetwork(network, options: cloud.options)
         }
+        bestEffort("record a site's network") { try FileSystem.writeAtomically("", to: marker, mode: 0o600) }
         placement.withLock { $0 = options }
         return options
     }
