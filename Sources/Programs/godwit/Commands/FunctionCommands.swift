@@ -41,6 +41,12 @@ struct FunctionArgument: ParsableArguments {
         }
         let reply = try await options.withConnection(in: context) { try await $0.call(.functionChange, request) }
         try options.print(reply, in: context) { [text(reply, $0)] }
+        if action == "remove", reply.function.runOn.contains(where: { $0 != "cluster" }) {
+            context.warn(
+                "If this function has run in AWS, a copy of its image stays there. An administrator can delete the "
+                    + "images in `aws.repository`; those that are still needed are created again."
+            )
+        }
         return .success
     }
 }

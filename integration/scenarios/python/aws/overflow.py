@@ -176,10 +176,11 @@ def restricted_image(cluster: Cluster, aws: AWS) -> None:
 
 @with_aws
 def withdrawn_image(cluster: Cluster, _: AWS) -> None:
-    """The withdrawal of an image that ran in AWS warns of the copy there, and that of other data does not."""
+    """Removing a function that ran in AWS, or withdrawing its image, warns of the copy there; other data does not."""
     cluster.godwit("dataset", "create", "copied", write_layout(cluster))
     Function(cluster, "copied", "true", image={"dataset": "copied"}, runOn=["lambda"]).call()
-    cluster.godwit("function", "remove", "copied")
+    done = cluster.attempt("function", "remove", "copied")
+    expect(done.returncode == 0 and "its image stays there" in done.stderr, done.stdout + done.stderr)
     for flag in ("--dry-run", "--yes"):
         done = cluster.attempt("dataset", "withdraw", "copied@1", flag)
         expect(done.returncode == 0 and "its copy stays there" in done.stderr, done.stdout + done.stderr)
