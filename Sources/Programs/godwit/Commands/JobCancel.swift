@@ -119,15 +119,11 @@ struct JobCancel: GodwitCommand {
         if selectedJobs.isEmpty {
             context.diagnostics.write("godwit: \(user) has no such jobs; nothing was cancelled\n")
         } else if !yes {
-            guard let answer = context.prompt("Cancel \(selectionText)? [y/N] ") else {
-                throw CommandFailure(
-                    .usage,
-                    "this would cancel \(selectionText), and there is no terminal to ask on; add --yes"
-                )
-            }
-            guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
-                throw CommandFailure(.failure, "nothing was cancelled")
-            }
+            try context.confirm(
+                "Cancel \(selectionText)?",
+                effect: "this would cancel \(selectionText)",
+                else: "nothing was cancelled"
+            )
         }
         // Cancel queued jobs first, or they would start on the capacity that the others free.
         let queuedState = JobState.queued.rawValue

@@ -246,16 +246,11 @@ struct JobEdit: GodwitCommand {
             ? "a run that has not ended is cancelled"
             : job.startedUnixSeconds > 0 ? "its progress is lost" : "it loses its place in the queue"
         if !yes {
-            guard let answer = context.prompt("Cancel \(printable(job.name)) and resubmit it (\(consequence))? [y/N] ")
-            else {
-                throw CommandFailure(
-                    .usage,
-                    "this change requires a new job (\(consequence)), and there is no terminal to ask on; add --yes"
-                )
-            }
-            guard ["y", "yes"].contains(trimmed(answer).lowercased()) else {
-                throw CommandFailure(.failure, "nothing was changed")
-            }
+            try context.confirm(
+                "Cancel \(job.name) and resubmit it (\(consequence))?",
+                effect: "this change requires a new job (\(consequence))",
+                else: "nothing was changed"
+            )
         }
         _ = try await options.withConnection(in: context) {
             try await $0.call(.jobCancel, .with { $0.job.nameOrID = job.id })
