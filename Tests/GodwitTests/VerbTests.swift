@@ -80,6 +80,10 @@ struct VerbTests {
         }
         let required: [String] = ["logs": ["--follow", "--tail"], "explain": ["--limit", "-n"]][command.verb] ?? []
         found += required.filter { !command.flags.contains($0) }.map { "it lacks \($0)" }
+        if command.verb == "list", !command.options.contains(where: { $0.contains("--output") && $0.contains("name") })
+        {
+            found.append("it lacks -o name")
+        }
         if command.flags.contains("--sbatch"), !command.path.hasPrefix("job ") { found.append("it takes no scripts") }
         return found
     }
@@ -93,7 +97,7 @@ struct VerbTests {
     @Test(arguments: [
         Command(path: "thing rm"), Command(path: "thing purge", abstract: "Delete a thing."),
         Command(path: "thing set", arguments: ["  <file>  Its file."]),
-        Command(path: "thing list", options: ["  --all  List those of all users."]),
+        Command(path: "thing list"), Command(path: "thing show", options: ["  --all  Show those of all users."]),
         Command(path: "thing open", options: ["  --detach  Return at once."]),
         Command(path: "thing logs", options: ["  -f, --follow  Keep printing."]),
     ])

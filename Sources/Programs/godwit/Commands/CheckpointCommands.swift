@@ -48,16 +48,17 @@ struct CheckpointList: GodwitCommand {
     )
     var node: String?
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireCheckpointListRequest()
         if let job { request.job.nameOrID = job }
         request.node = node ?? ""
-        let finalRequest = request
-        let reply = try await options.withConnection(in: context) { try await $0.call(.checkpointList, finalRequest) }
-        try options.print(reply, in: context) { $0.checkpointList(reply.checkpoints) }
-        return .success
+        return try await options.callAndPrint(.checkpointList, request, in: context) { style, reply in
+            style.checkpointList(reply.checkpoints)
+        } names: {
+            $0.checkpoints.map { "\($0.jobName) \($0.checkpoint.generation)" }
+        }
     }
 }
 

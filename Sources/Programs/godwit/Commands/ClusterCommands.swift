@@ -221,13 +221,17 @@ struct KeyringList: GodwitCommand {
         discussion: "JSON: KeyringListReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.keyringList)
         }
-        try options.print(reply, in: context) { $0.keyTable(reply) }
+        try options.print(reply, in: context) {
+            $0.keyTable(reply)
+        } names: {
+            reply.keys.map { String($0.id) }
+        }
         return .success
     }
 }

@@ -125,7 +125,7 @@ struct ContextList: GodwitCommand {
             """
     )
 
-    @OptionGroup(title: "Global options") var options: OutputOptions
+    @OptionGroup(title: "Global options") var options: PrintingOptions<ListFormat>
 
     private struct Row {
         let name: String
@@ -152,6 +152,10 @@ struct ContextList: GodwitCommand {
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let contexts = try context.contexts()
+        if options.output == .name {
+            try context.output.send(contexts.names.map { printable($0) + "\n" }.joined())
+            return .success
+        }
         let rows = contexts.names.map { name in
             Row(
                 name: name,

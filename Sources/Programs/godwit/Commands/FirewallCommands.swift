@@ -67,7 +67,7 @@ struct FirewallList: GodwitCommand {
         discussion: "JSON: SiteRuleListReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) { try await $0.call(.siteRuleList) }
@@ -75,6 +75,8 @@ struct FirewallList: GodwitCommand {
             (reply.rules.isEmpty ? [] : $0.ruleTable(reply.rules)) + [
                 "by default, only containers can connect: to each other and to the internet"
             ]
+        } names: {
+            reply.rules.map { String($0.number) }
         }
         return .success
     }

@@ -27,6 +27,10 @@ struct OutputGroup: ParsableCommand {
         lines: (Presentation) -> [String]
     ) throws {
         try options.print(reply, in: context) { lines($0) }
+        printWarnings(of: reply, in: context)
+    }
+
+    static func printWarnings(of reply: WireKeptOutputReply, in context: CommandContext) {
         for warning in reply.warnings { context.diagnostics.write("godwit: \(oneLine(warning))\n") }
     }
 }
@@ -46,13 +50,13 @@ struct OutputList: GodwitCommand {
     @Argument(help: OutputGroup.jobHelp)
     var job: String?
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.keptList, .with { $0.job = job ?? "" })
         }
-        try OutputGroup.print(reply, with: options, in: context) { style in
+        try options.print(reply, in: context) { style in
             guard !reply.outputs.isEmpty else { return ["no output is kept"] }
             let titles = ["JOB", "ID", "USER", "NODE", "SIZE", "KEPT"]
             var table = Table(
@@ -70,7 +74,10 @@ struct OutputList: GodwitCommand {
                 ]
             }
             return table.lines(style)
+        } names: {
+            reply.outputs.map(\.id)
         }
+        OutputGroup.printWarnings(of: reply, in: context)
         return .success
     }
 }

@@ -64,13 +64,17 @@ struct TrustList: GodwitCommand {
         discussion: "Only nodes connected to the agent that answers are listed. JSON: AuthorityListReply."
     )
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let reply = try await options.withConnection(in: context) {
             try await $0.call(.authorityList)
         }
-        try options.print(reply, in: context) { $0.authorityTable(reply.authorities) }
+        try options.print(reply, in: context) {
+            $0.authorityTable(reply.authorities)
+        } names: {
+            reply.authorities.map(\.fingerprint)
+        }
         return .success
     }
 }

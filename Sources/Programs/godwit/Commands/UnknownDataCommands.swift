@@ -29,13 +29,13 @@ struct UnknownList: GodwitCommand {
     @Argument(help: UnknownSelection.help)
     var id: String?
 
-    @OptionGroup(title: "Global options") var options: ClusterOptions
+    @OptionGroup(title: "Global options") var options: ListOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
         let request = WireUnknownListRequest.with { $0.id = id ?? "" }
-        return try await options.callAndPrint(.unknownList, request, in: context, warnings: \.warnings) {
-            style,
-            reply in
+        let reply = try await options.withConnection(in: context) { try await $0.call(.unknownList, request) }
+        reply.warnings.forEach(context.warn)
+        try options.print(reply, in: context) { style in
             guard !reply.items.isEmpty else { return ["no unknown data"] }
             let rows: [[String]] = reply.items.map { item in
                 let size: String = item.sizeBytes > 0 ? style.bytes(UInt64(item.sizeBytes)) : ""
@@ -43,7 +43,10 @@ struct UnknownList: GodwitCommand {
                 return [item.id, item.user, size, time, item.nodes.joined(separator: ","), item.detail]
             }
             return style.table(["ID", "USER", "SIZE", "WRITTEN", "NODES", "DETAIL"], rows)
+        } names: {
+            reply.items.map(\.id)
         }
+        return .success
     }
 }
 
