@@ -1,3 +1,4 @@
+import HTTPClient
 import HTTPServer
 import MessageJSON
 import NIOCore
@@ -87,22 +88,17 @@ extension Response {
     /// The `Content-Disposition` of a download (RFC 6266): the name in UTF-8, and in ASCII for clients such as curl.
     static func disposition(of name: String) -> String {
         var plain = ""
-        var encoded = ""
+        var whole = ""
         for scalar in name.unicodeScalars.suffix(200) {
             let properties = scalar.properties
-            if scalar.isASCII && (properties.isAlphabetic || "0123456789.-_".unicodeScalars.contains(scalar)) {
-                plain.unicodeScalars.append(scalar)
-                encoded.unicodeScalars.append(scalar)
-                continue
-            }
-            plain += "_"
+            let isPlain = scalar.isASCII && (properties.isAlphabetic || "0123456789.-_".unicodeScalars.contains(scalar))
             // These could name a folder, or disguise the file's extension.
-            if properties.generalCategory == .control || properties.isBidiControl || scalar == "/" || scalar == "\\" {
-                encoded += "_"
-            } else {
-                for byte in String(scalar).utf8 { encoded += "%" + String(byte, radix: 16, uppercase: true) }
-            }
+            let isMisleading =
+                properties.generalCategory == .control || properties.isBidiControl || scalar == "/" || scalar == "\\"
+            plain.unicodeScalars.append(isPlain ? scalar : "_")
+            whole.unicodeScalars.append(isMisleading ? "_" : scalar)
         }
+        let encoded: String = percentEncoded(whole)
         return "attachment; filename=\"\(plain)\"" + (encoded == plain ? "" : "; filename*=UTF-8''\(encoded)")
     }
 
