@@ -119,6 +119,10 @@ class CommandTests(Case):
         with self.assertRaisesRegex(Error, "give a number"):
             _run.most_gpus(client)
 
+    def test_remedies_of_run_name_its_options(self) -> None:
+        text = _run.naming_flags("Raise `resources.memory`, `timeLimit` or `resources.disk` of the account.")
+        self.assertEqual(text, "Raise `--memory`, `--time-limit` or `resources.disk` of the account.")
+
     def test_the_former_flag_of_fetch_works(self) -> None:
         self.assertTrue(_cli.parse(["job", "fetch", "a", "--overwrite"]).replace)
 

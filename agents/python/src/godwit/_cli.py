@@ -191,7 +191,7 @@ def main() -> int:
         discard_output()
         return 0
     except APIError as error:
-        say(error)
+        say(_run.naming_flags(str(error)) if options.action is _run.run else error)
         return 4 if error.code == "infeasible" else EXIT_CODES.get(error.status, 1)
     except (Error, OSError, EOFError) as error:
         say(error)

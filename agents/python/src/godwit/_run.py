@@ -17,6 +17,22 @@ from ._folder import Fetched
 from ._http import segment
 from ._jobs import Job, ending
 
+# The options for the job keys that agents name in their remedies.
+FLAGS: dict[str, str] = {
+    "resources.memory": "--memory",
+    "resources.cpus": "--cpus",
+    "resources.gpus": "--gpus",
+    "timeLimit": "--time-limit",
+    "objective.deadline": "--deadline",
+    "objective.cpuTime": "--cpu-time",
+    "account": "--account",
+}
+
+
+def naming_flags(text: str) -> str:
+    """Replaces the job keys in an agent's message by their options, because a user of `run` has no job file."""
+    return re.sub("(?<=`)[a-zA-Z.]+(?=`)", lambda key: FLAGS.get(key[0], key[0]), text)
+
 
 def memory(text: str) -> str:
     """Docker's one-letter units are powers of 1024. The server reads all others."""
@@ -142,7 +158,7 @@ def run(options: argparse.Namespace) -> int:
         raise
     shown = job.show()
     if shown["job"]["state"] != "completed":
-        say(ending(shown["job"]))
+        say(naming_flags(ending(shown["job"])))
     if project.fetch and (results := _results(client, job)):
         if _fetched(folder, project.fetch).items() - before.items():
             say("another run has fetched its results meanwhile, so these get a folder of their own")
@@ -180,7 +196,7 @@ def _follow(job: Job, *, raw: bool, all_to_stderr: bool = False) -> None:
             if summary["state"] != "queued":
                 break
             if time.monotonic() > explain_at and (reason := summary.get("waitsFor") or summary.get("message")):
-                say(f"{job.name} waits: {reason}")
+                say(f"{job.name} waits: {naming_flags(reason)}")
                 break
     print_log(job.logs(follow=True), raw=raw, all_to_stderr=all_to_stderr)
 
