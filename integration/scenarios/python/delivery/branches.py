@@ -202,13 +202,15 @@ def function(cluster: Cluster) -> None:
         eventually(f"{commit} {words}", lambda: f"Commit {commit[:12]} {words}" in shown(), 90)
 
     with server.running():
-        cluster.godwit("function", "apply", "-", text=document)
+        done = cluster.attempt("function", "apply", "-", "--wait", text=document)
+        expect(done.returncode == 1 and "was not built" in done.stderr, f"--wait for a bad commit: {done.stderr}")
         await_message(bad, "is not delivered")
         expect("has no image yet" in cluster.attempt("function", "call", "tell").stderr, "a call without an image")
         for version, marks, result in (("one", [], "one"), ("two", ["broken"], "one"), ("three", [], "three")):
             await_message(repository.commit(version, *marks), "is not delivered" if marks else "was built")
             expect_equal("the result", cluster.godwit("function", "call", "tell").strip(), result)
-        expect("unchanged" in cluster.godwit("function", "apply", "-", text=document), "the same file is a change")
+        said = cluster.godwit("function", "apply", "-", "--wait", text=document)
+        expect("unchanged" in said, "the same file is a change")
         cluster.godwit("function", "remove", "tell")
 
 

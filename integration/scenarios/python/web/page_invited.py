@@ -198,4 +198,18 @@ def certificate_by_hand(cluster: Cluster) -> None:
         expect(latest < time.time() + 31 * DAY, "its token was renewed")
 
 
-CHECKS = [invited, link_of_another_user, other_tokens_end, certificate_by_hand]
+def first_home(cluster: Cluster) -> None:
+    """Whoever may run jobs has a home as soon as they have accepted their invitation, and a caller has none."""
+    (cluster.folder / "homes").mkdir()
+    cluster.admin("volume", "storage", "set", "homes", cluster.folder / "homes", "--site", "north", "--home", "64MiB")
+    with web(cluster) as browser, shared_server(cluster) as stranger:
+        for user, role, homes in ("emil", "submit", 1), ("fay", "call", 0):
+            link = cluster.admin("user", "invite", user, "--role", role, "--link", stranger.url).strip()
+            page = browser.window(stranger.url).open(link)
+            page.get_by_role("button", name="Accept the invitation").click()
+            page.get_by_label("Personal link").wait_for()
+            volumes = json.loads(cluster.admin("volume", "list", "--all-users", "-o", "json"))["volumes"]
+            expect(sum(one["user"] == user for one in volumes) == homes, f"the volumes after {user} came: {volumes}")
+
+
+CHECKS = [invited, link_of_another_user, other_tokens_end, certificate_by_hand, first_home]
