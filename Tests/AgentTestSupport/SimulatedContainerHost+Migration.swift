@@ -20,6 +20,7 @@ extension SimulatedContainerHost {
     func handOverNetwork(_ key: ContainerKey) async throws -> BufferedFrames { BufferedFrames() }
     func lockNetwork(_ key: ContainerKey) async throws {}
     func containerAddresses() async throws -> Set<IPv4Address> { [] }
+    func forgetTranslations(_ key: ContainerKey) async {}
     func dropOutgoingFrames(_ key: ContainerKey) async throws {}
     func inject(_ held: BufferedFrames, into key: ContainerKey) async throws {}
     func announce(_ key: ContainerKey) async throws {}

@@ -12,6 +12,8 @@ package protocol NetworkHost: ContainerHost {
     func containerAddresses() async throws -> Set<IPv4Address>
     /// Buffers incoming frames until ``unlockNetwork(_:)`` or a thaw; the container keeps running.
     func lockNetwork(_ key: ContainerKey) async throws
+    /// Forgets where a dumped container's connections to stable addresses lead, until ``unlockNetwork(_:)`` or a thaw.
+    func forgetTranslations(_ key: ContainerKey) async
     /// Stops serving the container's address on this node, and returns the buffered frames.
     func handOverNetwork(_ key: ContainerKey) async throws -> BufferedFrames
     /// Drops the container's outgoing frames, so that its peers do not see its connections close.

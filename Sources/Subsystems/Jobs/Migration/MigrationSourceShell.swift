@@ -209,7 +209,11 @@ actor MigrationSourceShell {
                 isLazy: core.request.usesPostCopy,
                 consumed: consumedCPUTime
             )
-            propose("it was refused") { await $0.handOver(handover) }
+            propose("it was refused") { [host] in
+                // The restored container can send before the destination fetches the frames.
+                await host.network?.forgetTranslations(key)
+                return await $0.handOver(handover)
+            }
         case .resolveOwner: propose("the agent was restarted") { await $0.resolveOwner() }
         case .giveUp(let reason):
             let proposals = proposals

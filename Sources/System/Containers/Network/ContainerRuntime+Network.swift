@@ -110,6 +110,7 @@ extension ContainerRuntime {
     @discardableResult
     package func unlockNetwork(of id: ContainerID) async throws -> BufferedFrameStatistics {
         guard let (link, network) = try link(of: id) else { return BufferedFrameStatistics() }
+        await reclaimTranslations(of: id)
         guard let hold = frameBuffers.withLock({ $0.removeValue(forKey: id) }) else {
             try await link.attach(network)
             return BufferedFrameStatistics()

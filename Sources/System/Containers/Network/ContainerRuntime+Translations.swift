@@ -8,6 +8,8 @@ internal import Tunnels
 extension ContainerRuntime {
     /// The name of the list, beside CRIU's images and in the folder of the dumped container.
     private static let translationsName = "godwit-translations"
+    /// The name of the container's own list while its entries are out of this node's table.
+    private static let forgottenName = "godwit-translations-forgotten"
 
     /// Saves the translations of the sockets in a dump.
     func saveTranslations(of id: ContainerID, in images: String) async throws {
@@ -33,7 +35,11 @@ extension ContainerRuntime {
 
     /// Enters a dump's translations on this node; if that fails, the program finds those connections reset.
     func restoreTranslations(from images: String, of id: ContainerID, _ network: ContainerNetwork?) async {
-        let saved = Self.translations(in: images).filter { $0.original.source == network?.address.address }
+        let saved = Self.translations(in: "\(images)/\(Self.translationsName)")
+        await restore(saved.filter { $0.original.source == network?.address.address }, of: id)
+    }
+
+    private func restore(_ saved: [TranslatedConnection], of id: ContainerID) async {
         guard !saved.isEmpty else { return }
         await bestEffort("restore the connections to services", of: id) {
             try await withConnectionTable { (table) throws(SystemError) in
@@ -42,19 +48,34 @@ extension ContainerRuntime {
         }
     }
 
-    /// Removes the translations of a container that has left, whose packets may still pass this node.
-    func forgetTranslations(of id: ContainerID) async {
-        guard let folder = try? folder(of: id), case let saved = Self.translations(in: folder.path), !saved.isEmpty
-        else { return }
+    /// Removes the translations of a dumped container before it continues elsewhere; ``unlockNetwork(of:)`` undoes that.
+    ///
+    /// Its translated packets may pass this node. They would clash with the old entries, so the kernel would change their
+    /// port, and the instance would answer with a reset.
+    package func forgetTranslations(of id: ContainerID) async {
+        guard let path = try? folder(of: id).path else { return }
+        let saved = Self.translations(in: "\(path)/\(Self.translationsName)")
+        guard !saved.isEmpty else { return }
         await bestEffort("forget the connections to services", of: id) {
+            // Only once, because a later call could remove the entries of a successor on this node.
+            try FileSystem.move("\(path)/\(Self.translationsName)", to: "\(path)/\(Self.forgottenName)", durably: false)
             try await withConnectionTable { (table) throws(SystemError) in
                 for connection in saved { try table.remove(connection.original, .tcp) }
             }
         }
     }
 
-    private static func translations(in folder: String) -> [TranslatedConnection] {
-        TranslatedConnection.list((try? FileSystem.read("\(folder)/\(translationsName)", limit: 16 << 20)) ?? [])
+    /// Enters the forgotten translations of a container that continues here after all.
+    func reclaimTranslations(of id: ContainerID) async {
+        guard let path = try? folder(of: id).path, FileSystem.exists("\(path)/\(Self.forgottenName)") else { return }
+        await restore(Self.translations(in: "\(path)/\(Self.forgottenName)"), of: id)
+        bestEffort("remove a list of connections", of: id) {
+            try FileSystem.removeAll("\(path)/\(Self.forgottenName)")
+        }
+    }
+
+    private static func translations(in file: String) -> [TranslatedConnection] {
+        TranslatedConnection.list((try? FileSystem.read(file, limit: 16 << 20)) ?? [])
     }
 
     private func withConnectionTable<Value: Sendable>(

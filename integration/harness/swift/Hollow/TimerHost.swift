@@ -116,6 +116,7 @@ final class TimerHost: NetworkHost {
     func containerAddresses() -> Set<IPv4Address> { [] }
     func lockNetwork(_ key: ContainerKey) {}
     func handOverNetwork(_ key: ContainerKey) -> BufferedFrames { BufferedFrames() }
+    func forgetTranslations(_ key: ContainerKey) async {}
     func dropOutgoingFrames(_ key: ContainerKey) {}
     func inject(_ held: BufferedFrames, into key: ContainerKey) {}
     func announce(_ key: ContainerKey) {}

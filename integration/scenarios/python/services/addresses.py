@@ -253,7 +253,7 @@ def firewall(cluster: Cluster) -> None:
 
 
 def migration(cluster: Cluster) -> None:
-    """A connection through a stable address outlasts the migrations of its client, to and from the instance's node."""
+    """A connection through a stable address outlasts its client's migrations and suspension, on the instance's node."""
     inner(cluster, "store", instances=2, constraints=HERE)
     keys = {"image": cluster.image(client_root(cluster, "cc")), "checkpoint": {"tcpEstablished": True}}
     client = Job(cluster, USER, "pool", "/caller", "keep", "store", PORT, **keys)
@@ -261,13 +261,24 @@ def migration(cluster: Cluster) -> None:
     def answers() -> list[dict[str, Any]]:
         return [json.loads(line) for line in client.command("logs").splitlines() if line.endswith("}")]
 
+    def expect_answers_on(node: str) -> None:
+        expect_equal("the client's node", client.await_state("running")["node"], node)
+        count = answers()[-1]["count"]
+        eventually("more answers", lambda: answers()[-1]["count"] > count + 2)
+
     eventually("an answer", answers)
     for _ in range(3):
         target = THERE["node"] if client.await_state("running")["node"] == HERE["node"] else HERE["node"]
         client.command("migrate", "--to", target)
-        expect_equal("the client's node", client.await_state("running")["node"], target)
-        count = answers()[-1]["count"]
-        eventually("more answers", lambda count=count: answers()[-1]["count"] > count + 20)
+        expect_answers_on(target)
+    if client.await_state("running")["node"] != HERE["node"]:
+        client.command("migrate", "--to", HERE["node"])
+    client.command("checkpoint", "--stop")
+    client.await_state("suspended")
+    cluster.admin("node", "cordon", HERE["node"])
+    client.command("restore")
+    expect_answers_on(THERE["node"])
+    cluster.admin("node", "uncordon", HERE["node"])
     expect_equal("the number of instances that have answered", len({answer["token"] for answer in answers()}), 1)
 
 

@@ -12,6 +12,8 @@ extension SystemContainerHost: NetworkHost {
         try await runtime.handOverNetwork(of: id(key))
     }
 
+    package func forgetTranslations(_ key: ContainerKey) async { await runtime.forgetTranslations(of: id(key)) }
+
     package func dropOutgoingFrames(_ key: ContainerKey) async throws { try await runtime.blockNetwork(of: id(key)) }
 
     package func inject(_ held: BufferedFrames, into key: ContainerKey) async throws {

@@ -375,6 +375,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
                 if frozenForLease().contains(key) {
                     await bestEffort("disconnect a container", of: key) { try await runtime.blockNetwork(of: id(key)) }
                 }
+                await runtime.forgetTranslations(of: id(key))
                 try await runtime.kill(id(key))
                 // On cgroup v1 a process dies only when it is thawed, and without a lease the shim freezes it again.
                 if frozenForLease().contains(key) {
