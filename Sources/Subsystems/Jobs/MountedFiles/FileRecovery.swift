@@ -136,7 +136,9 @@ import Replication
             // The job may have ended long ago, while a file server blocked the comparison.
             try Task.checkCancellation()
             let currentRecord = await context.newestState.job(record.id)
-            guard currentRecord?.incarnation == plan.key.incarnation, currentRecord?.state != .stopping else {
+            // A task of a block starts before the log has recorded its incarnation.
+            let incarnation = currentRecord?.lease?.incarnation ?? currentRecord?.incarnation
+            guard incarnation == plan.key.incarnation, currentRecord?.state != .stopping else {
                 throw CancellationError()
             }
             guard !plan.isFenced || context.hasLease else { throw StartFenced() }

@@ -143,6 +143,9 @@ def killed_agents(cluster: Cluster, name: str = "agents") -> None:
 def lost_node(cluster: Cluster) -> None:
     """The leader's node is lost; its blocks run elsewhere, and only tasks that it had not reported run twice."""
     await_cluster(cluster)
+    # Nothing changes in its folder, so the rollback before a second start finds no conflict, and goes ahead.
+    keys = {"command": ["/bin/sh", "-c", "sleep 0.05"], "resources": {"cpus": 0.1}}
+    quiet = Array(cluster, "node-quiet", 600, array={"atOnce": 3}, **keys)
     arrays = both_kinds(cluster, "node", 100)
     arrays[0].await_runs(150)
     node = cluster.leader()
@@ -153,6 +156,7 @@ def lost_node(cluster: Cluster) -> None:
         traces = " ".join(str(path) for path in [*containers.glob("*"), *containers.glob("*/logs/*")])
         note(f"{len(again)} tasks of {array.name} ran twice")
         expect(all(f"{job}-{index:06}-1" in traces for index in again), f"{again} are not all among {traces}")
+    cluster.godwit("job", "wait", quiet.name)
     counts = [len(array.runs()) for array in arrays]
     node.start()
     await_no_containers(cluster)
