@@ -51,7 +51,10 @@ struct IngressTests {
             instance("moving", .migrating, isReady: true),
             instance("starting", .running, isReady: false),
             instance("retiring", .running, isReady: true, isRetiring: true),
-            instance("asleep", .suspended, isReady: false)
+            instance("asleep", .suspended, isReady: false),
+            // Without a server, the proxy closes its connections to the container before.
+            instance("restarting", .starting, isReady: false),
+            instance("restoring", .restoring, isReady: false)
         )
         let configuration = ProxyConfiguration([shop], certificates: [:])
         #expect(configuration.pools.map(\.tcpPort) == [70, nil] && configuration.sanitized == configuration)

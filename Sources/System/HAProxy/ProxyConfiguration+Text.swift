@@ -42,8 +42,8 @@ extension ProxyConfiguration {
               option dontlognull
               option redispatch 1
               option tcpka
-              # An instance keeps its address when it restarts on another node, so only a probe ends an idle connection
-              # to the lost one. Ten minutes of probes outlast a checkpoint.
+              # An instance keeps its address when it restarts on another node, so a probe ends an idle connection to
+              # the lost one if the agent has missed that. Ten minutes of probes outlast a checkpoint.
               srvtcpka-idle 10s
               srvtcpka-intvl 10s
               srvtcpka-cnt 60

@@ -7,7 +7,9 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
         package let id: JobID
         /// Its name in messages, such as `shop[3]`.
         package let name: String
-        /// Nil while it has no container.
+        /// Nil while it has no container, or gets a new one.
+        ///
+        /// A proxy then closes its connections to the old container, which a lost node never does.
         package let address: IPv4Address?
         /// The port of its version of the service.
         package let port: Int?
@@ -64,10 +66,11 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
         acmeTimes = acmeHosts.isEmpty ? nil : issued
         acmeThumbprint = acmeHosts.isEmpty ? nil : secrets.acme?.thumbprint
         instances = service.instances.map { job in
-            Instance(
+            let hasContainer = job.state.mayHaveContainer && job.state != .starting && job.state != .restoring
+            return Instance(
                 id: job.id,
                 name: job.specification.name,
-                address: job.state.mayHaveContainer ? job.address?.address : nil,
+                address: hasContainer ? job.address?.address : nil,
                 port: job.specification.service?.port ?? service.settings.port,
                 isServing: job.isServing,
                 isStopping: job.state == .stopping,
