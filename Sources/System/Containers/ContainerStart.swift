@@ -21,6 +21,7 @@ struct ContainerStart {
     private let specification: RuntimeSpecification
     /// The specification that runc gets, which may leave the working directory to the init process.
     private let launched: RuntimeSpecification
+    private let passwdFile: ContainerFile?
     private let driverLinks: [ContainerFile]
 
     /// The user whose privileges are checked before the program runs.
@@ -99,6 +100,11 @@ struct ContainerStart {
         try main?.shareNamespaces(with: &specification)
         self.specification = specification
         driverLinks = try bundle.driverLinks(of: devices, in: request.image)
+        let user = specification.process.user
+        let mayLackUser: Bool = paths.unixUser != nil && user.uid != 0 && !request.image.key.isNodeRoot
+        passwdFile =
+            mayLackUser
+            ? try bundle.withImageRoot(of: request.image) { ImageUsers.passwdFile(adding: user, in: $0) } : nil
         launched =
             bundle.isDirectoryDeniedToRoot(specification, image: request.image)
             ? InitProcess.enteringDirectory(specification) : specification
@@ -124,6 +130,10 @@ struct ContainerStart {
         if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
         let layer = LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification)
         if request.checkpoint == nil { try await layer.put(driverLinks) }
+        if request.checkpoint == nil, let passwdFile {
+            // This fails where a mount hides the file.
+            await bestEffort("name the user", of: request.id) { try await layer.put([passwdFile]) }
+        }
         let record = ContainerFolder.Record(
             image: request.image,
             cgroupPath: group.path,

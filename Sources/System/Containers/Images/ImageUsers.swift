@@ -49,18 +49,34 @@ struct ImageUsers {
         return (user, unixUser.flatMap { $0.count > 5 ? $0[5] : nil } ?? "/")
     }
 
+    /// The /etc/passwd below `root` with a line for a user that it lacks; nil if it has the user or cannot be read.
+    ///
+    /// Spark, ssh and many other programs fail if their user has no name.
+    static func passwdFile(adding user: RuntimeSpecification.Process.User, in root: String) -> ContainerFile? {
+        guard let text = text(of: "passwd", in: root),
+            !fields(of: text).contains(where: { $0.count > 2 && UInt32($0[2]) == user.uid })
+        else { return nil }
+        let line = "user\(user.uid):x:\(user.uid):\(user.gid)::/:/bin/sh\n"
+        let content: String = text + (text.isEmpty || text.hasSuffix("\n") ? "" : "\n") + line
+        return ContainerFile(.bytes(Array(content.utf8), mode: 0o644), at: "/etc/passwd")
+    }
+
     private func home(of uid: UInt32) -> String? {
         entries("passwd").first { $0.count > 5 && $0[2] == String(uid) }?[5]
     }
 
-    /// Parses a colon-separated file in the image's /etc.
-    ///
-    /// The result is empty if the file is missing. Symlinks are resolved within the image.
-    private func entries(_ file: String) -> [[String]] {
-        guard let path = ImageFiles(root: rootFolder).hostPath(of: "/etc/\(file)"),
-            FileSystem.status(path)?.kind == .file, let text = try? FileSystem.readText(path, limit: 4 << 20)
-        else { return [] }
-        return text.split(separator: "\n").filter { !$0.hasPrefix("#") }
+    /// Parses a colon-separated file in the image's /etc; the result is empty if the file is missing.
+    private func entries(_ file: String) -> [[String]] { Self.fields(of: Self.text(of: file, in: rootFolder) ?? "") }
+
+    /// Reads a file in /etc, and resolves symlinks within the image.
+    private static func text(of file: String, in root: String) -> String? {
+        guard let path = ImageFiles(root: root).hostPath(of: "/etc/\(file)"), FileSystem.status(path)?.kind == .file
+        else { return nil }
+        return try? FileSystem.readText(path, limit: 4 << 20)
+    }
+
+    private static func fields(of text: String) -> [[String]] {
+        text.split(separator: "\n").filter { !$0.hasPrefix("#") }
             .map { $0.split(separator: ":", omittingEmptySubsequences: false).map(String.init) }
     }
 
