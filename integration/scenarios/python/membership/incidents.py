@@ -1,6 +1,7 @@
 """Changed addresses, lost databases and a lost quorum, handled as operating/cluster.md says."""
 
 import os
+import signal
 import subprocess
 import time
 
@@ -170,6 +171,11 @@ def disk_grows(cluster: Cluster) -> None:
     eventually("the warning", lambda: "Free space" in cluster.attempt("status", "--check").stdout)
     subprocess.run(["nsenter", "-m", "-t", str(node.process), "mount", "-o", "remount,size=2g", state], check=True)
     await_whole(cluster)
+    # The small disk ends with this agent, and a voter must not lose what it has written there.
+    os.kill(node.process, signal.SIGSTOP)
+    subprocess.run(["cp", "-a", f"/proc/{node.process}/root{state}/.", state], check=True)
+    node.kill()
+    node.start()
 
 
 def workers_follow(cluster: Cluster) -> None:

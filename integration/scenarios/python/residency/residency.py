@@ -345,7 +345,9 @@ def forward(cluster: Cluster) -> None:
                 eventually("the job's answer", local.get)
             else:
                 expect(local.ask().status == 0, "south has carried an answer")
-                expect("site north" in process.stderr.readline(), "the refusal does not name the site")
+                # The probe of the port may have been refused before.
+                said = next(line for line in process.stderr if "closed already" not in line)
+                expect("site north" in said, f"the refusal does not name the site: {said}")
 
 
 def two_sites(cluster: Cluster) -> None:
