@@ -278,7 +278,7 @@ def migration(cluster: Cluster) -> None:
     cluster.admin("node", "cordon", HERE["node"])
     client.command("restore")
     expect_answers_on(THERE["node"])
-    cluster.admin("node", "uncordon", HERE["node"])
+    cluster.admin("node", "undrain", HERE["node"])
     expect_equal("the number of instances that have answered", len({answer["token"] for answer in answers()}), 1)
 
 

@@ -5,7 +5,7 @@ import random
 import subprocess
 import time
 
-from cluster import USER, Cluster
+from cluster import USER, Cluster, Node
 from expectations import Late, eventually, expect, note
 from tasks.arrays import Array, await_no_containers
 
@@ -143,9 +143,6 @@ def killed_agents(cluster: Cluster, name: str = "agents") -> None:
 def lost_node(cluster: Cluster) -> None:
     """The leader's node is lost; its blocks run elsewhere, and only tasks that it had not reported run twice."""
     await_cluster(cluster)
-    # Nothing changes in its folder, so the rollback before a second start finds no conflict, and goes ahead.
-    keys = {"command": ["/bin/sh", "-c", "sleep 0.05"], "resources": {"cpus": 0.1}}
-    quiet = Array(cluster, "node-quiet", 600, array={"atOnce": 3}, **keys)
     arrays = both_kinds(cluster, "node", 100)
     arrays[0].await_runs(150)
     node = cluster.leader()
@@ -156,11 +153,28 @@ def lost_node(cluster: Cluster) -> None:
         traces = " ".join(str(path) for path in [*containers.glob("*"), *containers.glob("*/logs/*")])
         note(f"{len(again)} tasks of {array.name} ran twice")
         expect(all(f"{job}-{index:06}-1" in traces for index in again), f"{again} are not all among {traces}")
-    cluster.godwit("job", "wait", quiet.name)
     counts = [len(array.runs()) for array in arrays]
     node.start()
     await_no_containers(cluster)
     expect(counts == [len(array.runs()) for array in arrays], "the node went on with its blocks")
+
+
+def lost_block(cluster: Cluster) -> None:
+    """The tasks of a lost block run in a new block, also if their files are rolled back before they start."""
+    await_cluster(cluster)
+    # Nothing changes in the mounted folder, so a rollback finds no conflict, and goes ahead.
+    array = Array(cluster, "quiet", 200, command=["/bin/true"], array={"atOnce": 1, "reuse": False})
+    eventually("50 tasks", lambda: array.show()["job"]["counts"].get("done", 0) >= 50, 90)
+    job = array.show()["job"]["id"]
+
+    def holders() -> list[Node]:
+        return [node for node in cluster.nodes.values() if any((node.folder / "state/containers").glob(f"{job}-*"))]
+
+    node = eventually("the block's node", holders, pause=0.01)[0]
+    node.kill()
+    eventually("the end of the array", lambda: "endedUnixSeconds" in array.show()["job"], 240, 0.5)
+    node.start()
+    expect(array.show()["job"]["counts"].get("done") == array.count, f"{array.show().get('failedTasks')} failed")
 
 
 def killed_agents_with_addresses(cluster: Cluster) -> None:
@@ -171,4 +185,13 @@ def killed_agents_with_addresses(cluster: Cluster) -> None:
     eventually("the release of all addresses", lambda: cluster.admin("network", "disable"))
 
 
-CHECKS = (arguments_and_output, isolated, long_task, steering, killed_agents, killed_agents_with_addresses, lost_node)
+CHECKS = (
+    arguments_and_output,
+    isolated,
+    long_task,
+    steering,
+    killed_agents,
+    killed_agents_with_addresses,
+    lost_node,
+    lost_block,
+)
