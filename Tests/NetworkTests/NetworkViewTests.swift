@@ -124,6 +124,8 @@ struct NetworkViewTests {
         try cluster.apply(.service(.addInstance(service: service, index: 1, version: 1, node: nil, time: .epoch)))
         try cluster.apply(.job(.assign(job: service.child(1), node: nodes[1], reason: "It fits.", time: .epoch)))
         try cluster.apply(.job(.begin(job: service.child(1), node: nodes[1], time: .epoch)))
+        let incarnation = try #require(cluster.state.job(service.child(1))).incarnation
+        try cluster.apply(.job(.started(job: service.child(1), incarnation: incarnation, time: .epoch)))
         let view = try #require(cluster.views[nodes[5]])
         #expect(view.routedServices(on: nodes[5]).first?.instances.first?.address != nil)
         #expect(view.routedServices(on: nodes[5]) == cluster.state.routedServices(on: nodes[5]))
