@@ -48,10 +48,10 @@ extension ContainerRuntime {
         }
     }
 
-    /// Removes the translations of a dumped container before it continues elsewhere; ``unlockNetwork(of:)`` undoes that.
+    /// Removes a dumped container's translations before it continues elsewhere; ``unlockNetwork(of:)`` undoes that.
     ///
-    /// Its translated packets may pass this node. They would clash with the old entries, so the kernel would change their
-    /// port, and the instance would answer with a reset.
+    /// Its translated packets may pass this node. They would clash with the old entries, so the kernel would change
+    /// their port, and the instance would answer with a reset.
     package func forgetTranslations(of id: ContainerID) async {
         guard let path = try? folder(of: id).path else { return }
         let saved = Self.translations(in: "\(path)/\(Self.translationsName)")
