@@ -7,9 +7,9 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
         package let id: JobID
         /// Its name in messages, such as `shop[3]`.
         package let name: String
-        /// Nil while it has no container, or gets a new one.
+        /// Nil while it has no container, and while a new container is started or restored.
         ///
-        /// A proxy then closes its connections to the old container, which a lost node never does.
+        /// A proxy then closes its connections to the previous container, because a lost node cannot close them.
         package let address: IPv4Address?
         /// The port of its version of the service.
         package let port: Int?
