@@ -18,6 +18,10 @@ struct GangSimulationTests {
         #expect(GangSimulation(seed: 48, profile: .deadlines).run().violations == [])
     }
 
+    @Test func `The later jobs of its own user do not cost a gang its turn`() {
+        #expect(GangSimulation(seed: 256_196_963, profile: .faults, arrivalPeriod: 55).run().violations == [])
+    }
+
     @Test(arguments: [
         (GangSimulation.InjectedBug.ignoresBarrier, GangSimulation.Profile.faults, "in part"),
         (.favoursSmallJobs, .faults, "starved"), (.neverPreempts, .deadlines, "late"),

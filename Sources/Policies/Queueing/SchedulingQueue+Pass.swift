@@ -111,6 +111,7 @@ extension SchedulingQueue {
             guard let (bucket, rank) = found else { continue }
             cursor.rank = rank
             cursor.share = key.priority == .max ? 0 : dominantShare(of: key.account)
+            if key.gang != nil, bookedGangs[key.pool] == rank.serial { cursor.share = -.infinity }
             // The cursor was only a lower bound. With its true key, another subqueue may come first.
             if let other = pass.cursors?.first, other < cursor {
                 pass.cursors?.push(cursor)
@@ -134,6 +135,7 @@ extension SchedulingQueue {
                 if mayBook {
                     pass.bookedPools.append(key.pool)
                     book(entry, in: &pass)
+                    if key.gang != nil { bookedGangs[key.pool] = rank.serial }
                 }
                 // Likewise, only the quota is booked at a site where the account is at its limit.
                 for (site, start) in openings where poolSites(of: key.pool).contains(site) {
@@ -200,7 +202,7 @@ extension SchedulingQueue {
             all.append(
                 .init(
                     priority: key.priority,
-                    share: share,
+                    share: key.gang == nil ? share : -.infinity,
                     subqueue: subqueue,
                     isAtHead: (key.holdsCPU || key.licences != 0) && !hasAdmittedDeadline
                 )

@@ -78,6 +78,11 @@ package struct SchedulingQueue: Sendable {
     var gpuMachines: [Int: Int] = [:]
     /// The GPU request of each pool.
     var gpuRequests: [Int: GPURequest] = [:]
+    /// For each pool, the serial number of the gang that last booked its nodes.
+    ///
+    /// That gang goes before fair share until it starts. Otherwise the later jobs of its own account would raise the
+    /// share, and other accounts would take the nodes that it has been waiting for, again and again.
+    var bookedGangs: [Int: Int] = [:]
     private(set) var services = ServiceAllocations()
     /// A sequence number for each node that was added with ``openNode(_:to:)``.
     private(set) var openingOrder: [Int: Int] = [:]
