@@ -1,10 +1,11 @@
 import ClusterFile
 import ClusterModel
-import ClusterSetup
 import LinuxSystem
 import Providers
 import Synchronization
 import Testing
+
+@testable import ClusterSetup
 
 struct ManagedSiteTests {
     private let bench: SiteBench
@@ -100,8 +101,10 @@ struct ManagedSiteTests {
     }
 
     @Test func aSiteIsNotCreatedAgainInAnotherRegion() async throws {
-        _ = try await bench.create(file, cloud)
         let elsewhere = InMemoryProvider()
+        var ofOtherSite = try await bench.create(file, cloud).network()
+        ofOtherSite.name = "other-" + ofOtherSite.name
+        _ = try await elsewhere.createNetwork(ofOtherSite, options: [:])
         let refusal = await failure { _ = try await bench.create(file, elsewhere) }
         #expect(await elsewhere.machines.isEmpty)
 

@@ -190,14 +190,15 @@ package final class ManagedSite: SiteCloud {
     private func networkOptions() async throws(SetupFailure) -> [String: String] {
         if let known = placement.withLock({ $0 }) { return known }
         let marker: String = records.networkMarker(of: site.name)
-        if try await ownResources().isEmpty, FileSystem.exists(marker) {
+        let resources: [CloudResource] = try await ownResources()
+        let network: CloudNetwork = try network()
+        if FileSystem.exists(marker), !resources.contains(where: { $0.kind == .network && $0.name == network.name }) {
             throw SetupFailure(
-                "site \(site.name) was created earlier, but its cloud now has nothing of this cluster. If you have "
+                "site \(site.name) was created earlier, but its network is not in its cloud any more. If you have "
                     + "changed its region or account, its machines in the old one still cost money: change that back, "
                     + "or delete them there. To create the site anew, delete \(marker)"
             )
         }
-        let network = try network()
         let options = try await wait(for: "the network", within: limits.request) {
             try await provider.createNetwork(network, options: cloud.options)
         }
