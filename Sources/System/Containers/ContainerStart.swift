@@ -21,7 +21,8 @@ struct ContainerStart {
     private let specification: RuntimeSpecification
     /// The specification that runc gets, which may leave the working directory to the init process.
     private let launched: RuntimeSpecification
-    private let passwdFile: ContainerFile?
+    /// The image's /etc/passwd, if it lacks the job's Unix user.
+    private let incompletePasswd: String?
     private let driverLinks: [ContainerFile]
 
     /// The user whose privileges are checked before the program runs.
@@ -102,9 +103,9 @@ struct ContainerStart {
         driverLinks = try bundle.driverLinks(of: devices, in: request.image)
         let user = specification.process.user
         let mayLackUser: Bool = paths.unixUser != nil && user.uid != 0 && !request.image.key.isNodeRoot
-        passwdFile =
+        incompletePasswd =
             mayLackUser
-            ? try bundle.withImageRoot(of: request.image) { ImageUsers.passwdFile(adding: user, in: $0) } : nil
+            ? try bundle.withImageRoot(of: request.image) { ImageUsers.passwdText(lacking: user.uid, in: $0) } : nil
         launched =
             bundle.isDirectoryDeniedToRoot(specification, image: request.image)
             ? InitProcess.enteringDirectory(specification) : specification
@@ -130,9 +131,13 @@ struct ContainerStart {
         if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
         let layer = LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification)
         if request.checkpoint == nil { try await layer.put(driverLinks) }
-        if request.checkpoint == nil, let passwdFile {
+        if request.checkpoint == nil, let incompletePasswd {
+            let user: RuntimeSpecification.Process.User = specification.process.user
+            let name: String? = await UserDatabase.name(ofUser: user.uid)
+            let text: String = ImageUsers.passwdText(incompletePasswd, adding: user, as: name)
+            let file: ContainerFile = ContainerFile(.bytes(Array(text.utf8), mode: 0o644), at: "/etc/passwd")
             // This fails where a mount hides the file.
-            await bestEffort("name the user", of: request.id) { try await layer.put([passwdFile]) }
+            await bestEffort("name the user", of: request.id) { try await layer.put([file]) }
         }
         let record = ContainerFolder.Record(
             image: request.image,

@@ -155,13 +155,15 @@ def restore(setting: Setting) -> None:
 
 
 def unix_user(setting: Setting) -> None:
-    """A job that runs as a Unix user starts, is checkpointed and is restored."""
+    """A job that runs as a Unix user starts, has a name, is checkpointed and is restored."""
     node = setting.cluster()
     node.map_unix_user()
     job = setting.submit("ada", user="ada", image={"rootfs": ROOTFS})
 
     def expect_user() -> None:
         expect_equal("the job's user", node.run(f"ps -o uid=,gid= -p {job.process().number}").split(), ["1000", "1000"])
+        name = node.run("id --user --name 1000 2>/dev/null || echo user1000")
+        expect_equal("the user's name", retry(lambda: job.command("exec", "whoami")), name)
 
     job.expect_counting()
     expect_user()

@@ -82,6 +82,7 @@ class Node(Machine):
         workload = shlex.quote(Path(__file__).with_name("workload").read_text())
         self.run(
             f"test -e {ROOTFS}/bin/sh || {{ install -D /bin/busybox {ROOTFS}/bin/busybox; "
+            f"install -d {ROOTFS}/etc; echo root:x:0:0::/:/bin/sh >{ROOTFS}/etc/passwd; "
             f"install -d -m 1777 {ROOTFS}/tmp; chroot {ROOTFS} /bin/busybox --install -s /bin; }}; "
             f"echo {workload} >{ROOTFS}/workload; tar -cf busybox.tar --mtime @1 -C {ROOTFS} ."
         )

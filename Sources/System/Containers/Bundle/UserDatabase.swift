@@ -47,6 +47,11 @@ enum UserDatabase: String, CaseIterable {
         }
     }
 
+    /// The name that the node has for a user.
+    static func name(ofUser uid: UInt32) async -> String? {
+        await passwd.lookUp([String(uid)]).split(separator: ":").first.map(String.init)
+    }
+
     /// Removes password hashes, which NIS shows to root, and the members of groups from the output of `getent`.
     func publicLines(of output: String) -> String {
         output.split(separator: "\n").compactMap { line -> String? in

@@ -49,16 +49,20 @@ struct ImageUsers {
         return (user, unixUser.flatMap { $0.count > 5 ? $0[5] : nil } ?? "/")
     }
 
-    /// The /etc/passwd below `root` with a line for a user that it lacks; nil if it has the user or cannot be read.
+    /// The /etc/passwd below `root` if it lacks the user; nil if it has the user or cannot be read.
+    static func passwdText(lacking uid: UInt32, in root: String) -> String? {
+        text(of: "passwd", in: root).flatMap { text in
+            fields(of: text).contains { $0.count > 2 && UInt32($0[2]) == uid } ? nil : text
+        }
+    }
+
+    /// Adds a line for a user, under the name on the node unless the image uses that for somebody else.
     ///
     /// Spark, ssh and many other programs fail if their user has no name.
-    static func passwdFile(adding user: RuntimeSpecification.Process.User, in root: String) -> ContainerFile? {
-        guard let text = text(of: "passwd", in: root),
-            !fields(of: text).contains(where: { $0.count > 2 && UInt32($0[2]) == user.uid })
-        else { return nil }
-        let line = "user\(user.uid):x:\(user.uid):\(user.gid)::/:/bin/sh\n"
-        let content: String = text + (text.isEmpty || text.hasSuffix("\n") ? "" : "\n") + line
-        return ContainerFile(.bytes(Array(content.utf8), mode: 0o644), at: "/etc/passwd")
+    static func passwdText(_ text: String, adding user: RuntimeSpecification.Process.User, as name: String?) -> String {
+        let freeName: String? = fields(of: text).contains { $0[0] == name } ? nil : name
+        let line: String = "\(freeName ?? "user\(user.uid)"):x:\(user.uid):\(user.gid)::/:/bin/sh\n"
+        return text + (text.isEmpty || text.hasSuffix("\n") ? "" : "\n") + line
     }
 
     private func home(of uid: UInt32) -> String? {
