@@ -105,6 +105,7 @@ struct ProxyTests {
         let expected = ["shutdown sessions server s-a/moved", "shutdown sessions server s-a/gone"]
         #expect(configuration.commands(from: present).filter { $0.hasPrefix("shutdown") } == expected)
         #expect(configuration.staleServers(in: present).map(\.name) == ["moved", "gone"])
+        #expect(configuration.abandonedEndpoints(in: present).isEmpty, "another server has that endpoint")
     }
 
     @Test func `A connection from before a reload is closed when its server moves`() async throws {
@@ -127,6 +128,46 @@ struct ProxyTests {
             configuration.pools[0].servers = [server("x", port: 8784)]
             try await ClusterBench.until { [configuration] in await proxy.apply(configuration).isFullyApplied }
             try await ClusterBench.until { !client.isActive }
+        } catch { Issue.record(error) }
+        await proxy.stop()
+        try await backend.close()
+    }
+
+    @Test func `A session that its client has half closed can be ended`() async throws {
+        let group = MultiThreadedEventLoopGroup.singleton
+        let backend = try await ServerBootstrap(group: group).childChannelOption(.allowRemoteHalfClosure, value: true)
+            .bind(host: "127.0.0.1", port: 0).get()
+        let port = try #require(backend.localAddress?.port)
+        let folder = "/tmp/godwit-half-\(getpid())"
+        let proxy = ProxyProcess(ProxySettings(folder: folder, address: address, httpPort: 8787, httpsPort: 0)) { _ in }
+        func awaitSessions(_ count: Int) async throws {
+            try await ClusterBench.until { await proxy.sample()?["a"]?.servers["x"]?.inFlight == count }
+        }
+        func halfClosedClient() async throws -> any Channel {
+            let client = try await ClientBootstrap(group: group).connect(host: address, port: 8788).get()
+            try await awaitSessions(1)
+            try await client.close(mode: .output)
+            try await ClusterBench.until {
+                let list = ProgramCommand.tool("ss", ["-Htn", "state", "fin-wait-2", "dst", "127.0.0.1:\(port)"])
+                return try await !ProcessRunner.run(list, timeout: .seconds(10)).output.isEmpty
+            }
+            return client
+        }
+        do {
+            var configuration = ProxyConfiguration()
+            configuration.pools = [.init(serviceID: "a", tcpPort: 8788, servers: [server("x", port: port)])]
+            try await ClusterBench.until { [configuration] in await proxy.apply(configuration).isFullyApplied }
+            let first = try await halfClosedClient()
+            configuration.pools[0].servers = [server("x", port: 8784)]
+            _ = await proxy.apply(configuration)
+            try await awaitSessions(0)
+            try await ClusterBench.until { !first.isActive }
+
+            configuration.pools[0].servers = [server("x", port: port)]
+            _ = await proxy.apply(configuration)
+            let second = try await halfClosedClient()
+            #expect(await proxy.closeStreams { $0.pool.hasPrefix("s-a") } != nil)
+            try await ClusterBench.until { !second.isActive }
         } catch { Issue.record(error) }
         await proxy.stop()
         try await backend.close()

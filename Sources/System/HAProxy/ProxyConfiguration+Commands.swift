@@ -39,6 +39,11 @@ extension ProxyConfiguration {
             return !pool.servers.contains { $0.name == row.name && $0.endpoint == row.endpoint }
         }
     }
+
+    /// The endpoints that still have connections, although no pool uses them any more.
+    func abandonedEndpoints(in currentServers: [ServerStatistics]) -> Set<String> {
+        Set(staleServers(in: currentServers).map(\.endpoint)).subtracting(pools.flatMap { $0.servers.map(\.endpoint) })
+    }
 }
 
 extension ProxyConfiguration.Pool {

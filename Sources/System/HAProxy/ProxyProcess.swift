@@ -82,6 +82,10 @@ package actor ProxyProcess {
             guard let master else { return outcome }
             watch(master)
             outcome.isLoaded = loadedStructure == configuration.structure
+            let rows: [ServerStatistics]? = try? await tryOnThread { [sockets] in
+                try sockets.allServers().flatMap(\.rows)
+            }
+            await HalfClosedSockets.destroy(toServers: configuration.abandonedEndpoints(in: rows ?? []))
             // Update the servers even after a failed reload, so that the old worker stops using removed servers.
             let isDone = try await tryOnThread { [sockets, configuration] in
                 let commands = configuration.commands(from: try sockets.servers())
@@ -121,7 +125,9 @@ package actor ProxyProcess {
     /// Closes the open requests that `select` chooses, and returns all that were open; nil if the proxy is silent.
     package func closeStreams(where select: @escaping @Sendable (ClientStream) -> Bool) async -> Set<ClientStream>? {
         guard master != nil else { return [] }
-        return try? await tryOnThread { [sockets] in try sockets.closeStreams(where: select) }
+        let open: Set<ClientStream>? = try? await tryOnThread { [sockets] in try sockets.closeStreams(where: select) }
+        await HalfClosedSockets.destroy(toClients: Set((open ?? []).filter(select).map(\.connection)))
+        return open
     }
 
     /// Creates the folder of ``ProxySettings/loginSocket``.
