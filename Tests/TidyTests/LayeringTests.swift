@@ -87,6 +87,16 @@ struct LayeringTests {
         }
     }
 
+    /// One such import adds the 34 MB of ICU's tables to a program. Generated files have it only as a fallback.
+    @Test func noProgramImportsAllOfFoundation() throws {
+        for file in try Repository.files(below: "Sources", suffix: ".swift") where !file.path.hasSuffix(".pb.swift") {
+            expectNone(
+                Self.imports(of: file.text).filter { $0.module == "Foundation" }
+                    .map { "\(file.path):\($0.line): import FoundationEssentials instead of Foundation" }
+            )
+        }
+    }
+
     @Test func everyTargetImportsWhatItNames() throws {
         let manifest = try Manifest.ofThisPackage()
         for target in manifest.targets where target.kind != .systemLibrary {
