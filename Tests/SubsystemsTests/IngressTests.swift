@@ -125,6 +125,15 @@ struct IngressTests {
         #expect(ProxyConfiguration([service(moving)], certificates: [:]).pools[1].servers[0].isEnabled == isEnabled)
     }
 
+    @Test func `An instance that is ready again after a restart has lost its earlier requests`() {
+        var job = instance("x", .running, isReady: true)
+        let before = service(job).instances[0]
+        #expect(before.servesFromContainer(of: before))
+        job.incarnation = job.incarnation.next
+        let after = service(job).instances[0]
+        #expect(after.isServing && !after.servesFromContainer(of: before))
+    }
+
     @Test func `A retiring instance is drained only when the proxy was told to disable it`() {
         let before = service(instance("x", .running, isReady: true))
         let after = service(instance("x", .running, isReady: true, isRetiring: true))

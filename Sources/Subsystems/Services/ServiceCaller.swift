@@ -15,6 +15,8 @@ package final class ServiceCaller: Sendable {
 
     /// The most instances to try for one call; the next is tried only if an instance stops during the request.
     private static let attemptLimit = 3
+    /// How long the state may take to show the exit of an instance whose connection broke.
+    private static let exitReportTime: Duration = .seconds(3)
 
     private let replica: Replica
     private let hub: ChangeHub
@@ -39,22 +41,32 @@ package final class ServiceCaller: Sendable {
             let (service, instance, endpoint) = try await readyInstance(for: call)
             let began = ContinuousClock.now
             var status: Int?
-            updateTraffic(service) { $0.servers[instance, default: .init()].inFlight += 1 }
-            defer { recordCompletion(status: status, after: began.duration(to: .now), on: instance, of: service) }
+            updateTraffic(service) { $0.servers[instance.id, default: .init()].inFlight += 1 }
+            defer { recordCompletion(status: status, after: began.duration(to: .now), on: instance.id, of: service) }
             do {
-                status = try await whileRunning(instance, for: call) { try await request(endpoint) }
+                status = try await whileRunning(instance.id, for: call) { try await request(endpoint) }
             } catch {
-                // Wait briefly, because an instance's connections break before the state shows its exit.
-                try await Task.sleep(for: .milliseconds(250))
-                if await current(instance, for: call)?.isServing == true { throw error }
+                guard try await stopsSoon(instance, for: call) else { throw error }
             }
             if let status { return status }
         }
         throw Unreachable(description: "\(Self.attemptLimit) instances of its service stopped while handling the call")
     }
 
+    /// Whether an instance stops serving or is restarted within ``exitReportTime``.
+    private func stopsSoon(_ instance: ServiceEndpoints.Instance, for call: JobID) async throws -> Bool {
+        let end = ContinuousClock.now + Self.exitReportTime
+        repeat {
+            try await Task.sleep(for: .milliseconds(50))
+            if await current(instance.id, for: call)?.servesFromContainer(of: instance) != true { return true }
+        } while ContinuousClock.now < end
+        return false
+    }
+
     /// Waits for a ready instance, and picks the one with the fewest requests in flight from this node.
-    private func readyInstance(for call: JobID) async throws -> (service: JobID, instance: JobID, endpoint: String) {
+    private func readyInstance(
+        for call: JobID
+    ) async throws -> (service: JobID, instance: ServiceEndpoints.Instance, endpoint: String) {
         let began = ContinuousClock.now
         var awaitedService: JobID?
         defer { if let awaitedService { updateTraffic(awaitedService) { $0.waiting -= 1 } } }
@@ -76,7 +88,7 @@ package final class ServiceCaller: Sendable {
             if let best = ready.min(by: { servers[$0.id]?.inFlight ?? 0 < servers[$1.id]?.inFlight ?? 0 }),
                 let address = best.address, let port = best.port
             {
-                return (id, best.id, "\(address):\(port)")
+                return (id, best, "\(address):\(port)")
             }
             let waited = began.duration(to: .now)
             let limit = service.progressTimeout

@@ -11,6 +11,8 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
         ///
         /// A proxy then closes its connections to the previous container, because a lost node cannot close them.
         package let address: IPv4Address?
+        /// The number of its container; nil without an address, and from a leader of an earlier release.
+        let incarnation: Incarnation?
         /// The port of its version of the service.
         package let port: Int?
         /// Whether it is ready, and neither retiring nor locked.
@@ -23,6 +25,9 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
         package let isRetiring: Bool
         /// The routes of its version; nil if they are those of the service.
         package let routes: [ServiceRoute]?
+
+        /// Whether it still serves from the container that it had in `earlier`; a restart keeps its id and address.
+        package func servesFromContainer(of earlier: Self) -> Bool { isServing && incarnation == earlier.incarnation }
     }
 
     package let id: JobID
@@ -71,6 +76,7 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
                 id: job.id,
                 name: job.specification.name,
                 address: hasContainer ? job.address?.address : nil,
+                incarnation: hasContainer ? job.incarnation : nil,
                 port: job.specification.service?.port ?? service.settings.port,
                 isServing: job.isServing,
                 isStopping: job.state == .stopping,
