@@ -174,7 +174,11 @@ final class FolderSource: Sendable {
                 let created =
                     entry.changeTime == entry.status.modified
                     ? nil : lastWrite(of: file, &walk) ?? folder.creationTime(of: name)
-                add(file, size: entry.status.size, created: created, to: &walk) { folder.isBeingWritten(name) }
+                add(file, size: entry.status.size, created: created, to: &walk) {
+                    // Its writer may have finished since the folder was read. The listed version would then be a part
+                    // of the file, and the next listing would call the function again.
+                    folder.isBeingWritten(name) || folder.status(of: name) != entry.status
+                }
             } else if entry.status.kind == .folder, depth < Self.depthLimit {
                 do {
                     let inner = try OpenFolder(name, in: folder)

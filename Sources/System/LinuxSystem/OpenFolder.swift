@@ -77,6 +77,9 @@ package final class OpenFolder {
         return Timestamp(fileSeconds: time.tv_sec, nanoseconds: time.tv_nsec)
     }
 
+    /// The present metadata of an entry, without following a link; nil if it is gone.
+    package func status(of name: String) -> FileSystem.Status? { FileSystem.status("\(path)/\(name)") }
+
     /// Whether a program has a file open for writing; false where the file system cannot tell.
     ///
     /// Opening the file also makes NFS refresh the file's cached size and times.
