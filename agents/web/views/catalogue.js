@@ -259,20 +259,23 @@ const callColumns = (tool) => [
 ];
 
 /** @param {Wire.Function} tool */
-function ownerActions({id, name, state, counts}) {
+function ownerActions({id, name, state, counts, runOn}) {
   const post = postTo(path`functions/${id}`);
   const retrying = {
     title: `Retry ${count(counts?.failed ?? 0, "failed run")}?`,
     text: "This includes the runs of other callers, and runs that ended with a final exit code and may fail again.",
     verb: "Retry",
   };
+  const remains = runOn?.some((place) => place !== "cluster")
+    ? "If this function has run in AWS, a copy of its image stays there until an administrator deletes it."
+    : "";
   return [
     counts?.failed &&
       askButton("Retry failed runs", retrying, () => post("retry", "The failed runs are started again.")),
     state === "paused"
       ? actButton("Resume", () => post("resume", `${name} is resumed.`))
       : actButton("Pause", () => post("pause", `${name} is paused.`)),
-    removeButton(name, path`functions/${id}`, `${name} is being removed.`, {list: "catalogue"}),
+    removeButton(name, path`functions/${id}`, `${name} is being removed.`, {text: remains, list: "catalogue"}),
   ];
 }
 

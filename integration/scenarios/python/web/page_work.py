@@ -142,6 +142,23 @@ def tool_runs(cluster: Cluster) -> None:
         cluster.godwit("function", "remove", "bp")
 
 
+def tool_removal(cluster: Cluster) -> None:
+    """The question before a function's removal warns of its image in AWS, if calls may run there."""
+    with web(cluster) as server:
+        page = server.sign_in()
+        dialog = page.get_by_role("dialog")
+        for name, places in ("local", ["cluster"]), ("remote", ["cluster", "lambda"]):
+            tool = script(cluster, "true", function=name, runOn=places)
+            cluster.godwit("function", "apply", "-", text=json.dumps(tool))
+            visit(page, f"catalogue/{name}")
+            page.get_by_role("main").get_by_role("button", name="Remove", exact=True).click()
+            dialog.get_by_text(f"Remove {name}?").wait_for()
+            question = dialog.inner_text()
+            expect(("its image stays there" in question) == ("lambda" in places), f"the question is: {question}")
+            dialog.get_by_role("button", name="Remove", exact=True).click()
+            page.get_by_text(f"{name} is being removed").wait_for()
+
+
 def terminal(cluster: Cluster) -> None:
     """A shell gets the keys and the window's size, reaches a sidecar, and says when it ends or xterm.js is missing."""
     expect(Path("/usr/share/nodejs/xterm").exists(), "xterm.js is missing; run agents/packaging/prerequisites test")
@@ -246,4 +263,4 @@ def stack(cluster: Cluster) -> None:
         cluster.godwit("service", "remove", "alone")
 
 
-CHECKS = [start, volume_files, dataset_files, tool_runs, terminal, manual, stack]
+CHECKS = [start, volume_files, dataset_files, tool_runs, tool_removal, terminal, manual, stack]
