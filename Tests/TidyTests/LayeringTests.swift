@@ -87,7 +87,9 @@ struct LayeringTests {
         }
     }
 
-    /// One such import adds the 34 MB of ICU's tables to a program. Generated files have it only as a fallback.
+    /// One such import adds the 34 MB of ICU's tables to a program.
+    ///
+    /// Generated files have it only as a fallback.
     @Test func noProgramImportsAllOfFoundation() throws {
         for file in try Repository.files(below: "Sources", suffix: ".swift") where !file.path.hasSuffix(".pb.swift") {
             expectNone(
