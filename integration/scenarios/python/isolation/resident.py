@@ -21,12 +21,15 @@ def resident_image(cluster: Cluster) -> dict[str, str]:
     return cluster.image(root)
 
 
-def disable_post_copy(cluster: Cluster) -> None:
-    """Restarts the agents with a CRIU that has no `userfaultfd.so` beside it, for the rest of the scenario."""
+def disable_post_copy(cluster: Cluster, prelude: str = "") -> None:
+    """Restarts the agents with a CRIU that has no `userfaultfd.so` beside it, for the rest of the scenario.
+
+    The shell command `prelude` runs before each call of CRIU.
+    """
     installed = shutil.which("criu", path="/usr/lib/godwit/criu/bin:/opt/godwit/criu/bin") or shutil.which("criu")
     wrapper = Path(cluster.folder, "criu/bin/criu")
     wrapper.parent.mkdir(parents=True)
-    wrapper.write_text(f'#!/bin/sh\nexec {installed} "$@"\n')
+    wrapper.write_text(f'#!/bin/sh\n{prelude}\nexec {installed} "$@"\n')
     wrapper.chmod(0o755)
     for node in cluster.nodes.values():
         node.kill()

@@ -12,6 +12,7 @@ from client import Load, values
 from cluster import ADMINISTRATOR, USER, Cluster, Service, reachable
 from expectations import eventually, expect, expect_equal, note
 from isolation.networks import rule
+from isolation.resident import disable_post_copy
 from isolation.tenants import HERE, PORT, THERE, Job
 from paths import WORKLOADS
 from services.scaling import await_sleep
@@ -252,34 +253,53 @@ def firewall(cluster: Cluster) -> None:
     expect("job:USER/NAME" in cluster.attempt(*words, user=ADMINISTRATOR).stderr, "a useless rule is accepted")
 
 
+class Caller(Job):
+    """Keeps one connection to a service's stable address, and starts on the node of the instances."""
+
+    def __init__(self, cluster: Cluster, service: str) -> None:
+        inner(cluster, service, instances=2, constraints=HERE)
+        keys = {"image": cluster.image(client_root(cluster, "cc")), "checkpoint": {"tcpEstablished": True}}
+        super().__init__(cluster, USER, f"{service}-caller", "/caller", "keep", service, PORT, **keys)
+        eventually("an answer", self.answers)
+        if self.await_state("running")["node"] != HERE["node"]:
+            self.command("migrate", "--to", HERE["node"])
+
+    def answers(self) -> list[dict[str, Any]]:
+        return [json.loads(line) for line in self.command("logs").splitlines() if line.endswith("}")]
+
+    def expect_answers_on(self, node: str) -> None:
+        expect_equal("the client's node", self.await_state("running")["node"], node)
+        count = self.answers()[-1]["count"]
+        eventually("more answers", lambda: self.answers()[-1]["count"] > count + 2)
+        expect_equal("the number of instances that have answered", len({one["token"] for one in self.answers()}), 1)
+
+
 def migration(cluster: Cluster) -> None:
     """A connection through a stable address outlasts its client's migrations and suspension, on the instance's node."""
-    inner(cluster, "store", instances=2, constraints=HERE)
-    keys = {"image": cluster.image(client_root(cluster, "cc")), "checkpoint": {"tcpEstablished": True}}
-    client = Job(cluster, USER, "pool", "/caller", "keep", "store", PORT, **keys)
-
-    def answers() -> list[dict[str, Any]]:
-        return [json.loads(line) for line in client.command("logs").splitlines() if line.endswith("}")]
-
-    def expect_answers_on(node: str) -> None:
-        expect_equal("the client's node", client.await_state("running")["node"], node)
-        count = answers()[-1]["count"]
-        eventually("more answers", lambda: answers()[-1]["count"] > count + 2)
-
-    eventually("an answer", answers)
-    for _ in range(3):
-        target = THERE["node"] if client.await_state("running")["node"] == HERE["node"] else HERE["node"]
+    client = Caller(cluster, "store")
+    for target in THERE["node"], HERE["node"]:
         client.command("migrate", "--to", target)
-        expect_answers_on(target)
-    if client.await_state("running")["node"] != HERE["node"]:
-        client.command("migrate", "--to", HERE["node"])
+        client.expect_answers_on(target)
     client.command("checkpoint", "--stop")
     client.await_state("suspended")
     cluster.admin("node", "cordon", HERE["node"])
     client.command("restore")
-    expect_answers_on(THERE["node"])
+    client.expect_answers_on(THERE["node"])
     cluster.admin("node", "undrain", HERE["node"])
-    expect_equal("the number of instances that have answered", len({answer["token"] for answer in answers()}), 1)
+
+
+def failed_migration(cluster: Cluster) -> None:
+    """Such a connection also outlasts migrations whose destination cannot restore the client."""
+    broken = cluster.folder / "broken-criu"
+    disable_post_copy(cluster, f'[ -e {broken} ] && case $PWD in *{THERE["node"]}*) exit 1 ;; esac')
+    client = Caller(cluster, "ledger")
+    broken.touch()
+    # A connection that has lost its translation may reach the same instance by chance.
+    for _ in range(4):
+        done = cluster.attempt("job", "migrate", client.id, "--to", THERE["node"], user=USER)
+        expect(done.returncode and "restore" in done.stderr, done.stdout + done.stderr)
+        client.expect_answers_on(HERE["node"])
+    broken.unlink()
 
 
 CHECKS = (
@@ -293,4 +313,5 @@ CHECKS = (
     firewall,
     migration,
     names,
+    failed_migration,
 )
