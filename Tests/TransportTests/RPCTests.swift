@@ -140,6 +140,21 @@ struct RPCTests {
         }
     }
 
+    @Test(arguments: [
+        (AccessRole.call, AccessRole.read, "submit"), (.read, .call, "submit"), (.read, .submit, "submit"),
+        (.call, .admin, "admin"),
+    ])
+    func `A refusal suggests a role that also allows the user's present requests`(
+        present: AccessRole,
+        required: AccessRole,
+        suggested: String
+    ) async {
+        let peer = PeerIdentity.user(cluster: ClusterID(rawValue: "a"), user: UserID(rawValue: "cleo"), right: present)
+        let request = RPCRequest(method: .jobList, payload: ByteBuffer(), peer: peer)
+        let refusal = await failure { try request.require(required) }
+        #expect(refusal?.message.hasSuffix("(`godwit user invite cleo --existing --role \(suggested)`)") == true)
+    }
+
     @Test func `What a handler throws reaches the caller as it is`() async throws {
         struct Unexpected: Error {}
         let cluster = try TestCluster()

@@ -77,11 +77,16 @@ package struct RPCRequest: Sendable {
         guard let role = peer.right, role.satisfies(right) else {
             let nodeNote = peer.node == nil ? "" : ", which no node has"
             let invitee = peer.node == nil ? "\(peer.commonName) --existing" : "NAME"
+            // A user has one role, so the new one must also allow what the present one does.
+            let present = peer.right ?? right
+            let needed = AccessRole.roles.first { $0.satisfies(right) && $0.satisfies(present) } ?? right
+            let which = needed == right ? "that role" : "the role \(needed.rawValue), which includes both"
+            let owner = present == .call && right == .read ? "a function's owner for the log of a call, or " : ""
             throw RPCFailure(
                 .forbidden,
-                "\(peer) may not do this: it requires the role \(right.rawValue)\(nodeNote); ask the cluster's "
-                    + "administrator for an invitation with that role "
-                    + "(`godwit user invite \(invitee) --role \(right.rawValue)`)"
+                "\(peer) may not do this: it requires the role \(right.rawValue)\(nodeNote); ask \(owner)the "
+                    + "cluster's administrator for an invitation with \(which) "
+                    + "(`godwit user invite \(invitee) --role \(needed.rawValue)`)"
             )
         }
     }
