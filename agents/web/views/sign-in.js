@@ -118,8 +118,8 @@ function joiningStep(current) {
   }
   const link = linkTo(secret);
   const advice =
-    "This browser keeps you signed in. The link below signs you in on another computer, or after you have signed " +
-    "out. It is shown only now. Keep it like a password, because anybody who has it can act as you.";
+    "The link below signs you in on another computer, or after you have signed out. It is shown only now. Keep it " +
+    "like a password, because anybody who has it can act as you. Then press Continue to sign in on this browser.";
   return [
     "Save your personal link",
     [
