@@ -375,7 +375,7 @@ struct FunctionRemove: GodwitCommand {
 
     @OptionGroup var name: FunctionArgument
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -213,7 +213,7 @@ struct OutputRemove: GodwitCommand {
     @Argument(help: OutputGroup.jobHelp)
     var job: String
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
