@@ -89,7 +89,7 @@ package struct SecurityContext: Sendable, Hashable {
             "Jobs of \(user) may not use \(path).",
             remedy: isMount
                 ? "\(AccessDenial.mountHint) If it is on the nodes, an administrator allows it with \(command)."
-                : "An administrator allows it with \(command)."
+                : "Check the path for typing errors. If it is right, an administrator allows it with \(command)."
         )
     }
 

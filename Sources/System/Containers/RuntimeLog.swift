@@ -43,7 +43,9 @@ enum RuntimeLog {
                 return error(
                     .programInvalid,
                     "The image has no program \"\(program)\".",
-                    "Check the job's command; a program without a slash is looked for in the container's PATH."
+                    program.hasPrefix("-")
+                        ? "Check the job's command; the options of `godwit run` go before the image."
+                        : "Check the job's command; a program without a slash is looked for in the container's PATH."
                 )
             }
             if FileSystem.status(request.image.rootFolder + program, followingLinks: true)?.kind == .folder {

@@ -26,7 +26,8 @@ package struct ContainerBridge: Sendable, Equatable {
         guard let name else {
             return absent(
                 "not configured",
-                "Run `godwit network enable`, or name a bridge of your own (network.bridge, network.subnet)."
+                "None is needed with the cluster's network (`godwit network enable`). Otherwise name a bridge of your "
+                    + "own (network.bridge, network.subnet)."
             )
         }
         guard let tool = try? Tool("ip", package: "iproute2") else {

@@ -26,6 +26,8 @@ def misspelt_program(cluster: Cluster) -> None:
     """A job whose program does not exist names it."""
     cluster.submit("misspelt", command=["/wbe"])
     await_words(cluster, "job explain misspelt", 'The image has no program "/wbe"', "Check the job's command")
+    cluster.submit("misplaced", command=["--time-limit", "3s"])
+    await_words(cluster, "job explain misplaced", "the options of `godwit run` go before the image")
     cluster.submit("spelt", *BRIEF)
     await_end(cluster, "spelt")
 
