@@ -152,7 +152,7 @@ struct RPCTests {
         let peer = PeerIdentity.user(cluster: ClusterID(rawValue: "a"), user: UserID(rawValue: "cleo"), right: present)
         let request = RPCRequest(method: .jobList, payload: ByteBuffer(), peer: peer)
         let refusal = await failure { try request.require(required) }
-        #expect(refusal?.message.hasSuffix("(`godwit user invite cleo --existing --role \(suggested)`)") == true)
+        #expect(refusal?.message.contains("(`godwit user invite cleo --existing --role \(suggested)`)") == true)
     }
 
     @Test func `What a handler throws reaches the caller as it is`() async throws {

@@ -78,15 +78,13 @@ package struct RPCRequest: Sendable {
             let nodeNote = peer.node == nil ? "" : ", which no node has"
             let invitee = peer.node == nil ? "\(peer.commonName) --existing" : "NAME"
             // A user has one role, so the new one must also allow what the present one does.
-            let present = peer.right ?? right
-            let needed = AccessRole.roles.first { $0.satisfies(right) && $0.satisfies(present) } ?? right
-            let which = needed == right ? "that role" : "the role \(needed.rawValue), which includes both"
-            let owner = present == .call && right == .read ? "a function's owner for the log of a call, or " : ""
+            let needed = AccessRole.roles.first { $0.satisfies(right) && $0.satisfies(peer.right ?? right) } ?? right
+            let callerNote = peer.right == .call ? ". For the log of a call, ask the function's owner instead" : ""
             throw RPCFailure(
                 .forbidden,
-                "\(peer) may not do this: it requires the role \(right.rawValue)\(nodeNote); ask \(owner)the "
-                    + "cluster's administrator for an invitation with \(which) "
-                    + "(`godwit user invite \(invitee) --role \(needed.rawValue)`)"
+                "\(peer) may not do this: it requires the role \(right.rawValue)\(nodeNote); ask the cluster's "
+                    + "administrator for a role that allows it "
+                    + "(`godwit user invite \(invitee) --role \(needed.rawValue)`)\(callerNote)"
             )
         }
     }
