@@ -223,7 +223,7 @@ struct DatasetWithdraw: GodwitCommand {
     @Flag(help: "Only show what would be affected.")
     var dryRun = false
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation. Without a terminal, the command never asks.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
@@ -275,7 +275,7 @@ struct DatasetRemove: GodwitCommand {
     @Flag(help: "Stop the jobs that use it.")
     var force = false
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation. Without a terminal, the command never asks.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

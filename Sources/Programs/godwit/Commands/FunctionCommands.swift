@@ -337,7 +337,8 @@ struct FunctionRetry: GodwitCommand {
         commandName: "retry",
         abstract: "Run failed calls again, with the function's present file.",
         discussion: """
-            Each becomes a new call. 'godwit function show NAME --failed' lists them. JSON: FunctionReply.
+            Each becomes a new call, also one that another user made directly. 'godwit function show NAME --failed' \
+            lists them. JSON: FunctionReply.
 
               godwit function retry classify
               godwit function retry classify 17 23 --discard
@@ -375,7 +376,7 @@ struct FunctionRemove: GodwitCommand {
 
     @OptionGroup var name: FunctionArgument
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation. Without a terminal, the command never asks.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

@@ -213,7 +213,7 @@ struct OutputRemove: GodwitCommand {
     @Argument(help: OutputGroup.jobHelp)
     var job: String
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation. Without a terminal, the command never asks.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

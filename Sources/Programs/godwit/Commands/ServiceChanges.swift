@@ -266,7 +266,7 @@ struct ServiceRemove: GodwitCommand {
     @OptionGroup var name: ServiceArgument
     @OptionGroup var waitOptions: ServiceWait
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation. Without a terminal, the command never asks.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

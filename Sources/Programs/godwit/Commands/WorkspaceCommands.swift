@@ -230,7 +230,7 @@ struct WorkspaceRemove: GodwitCommand {
     @Argument(help: "Its name or ID; administrators can also write USER/NAME.")
     var name: String
 
-    @Flag(name: .shortAndLong, help: "Do not ask for confirmation, which happens only at a terminal.")
+    @Flag(name: .shortAndLong, help: "Do not ask for confirmation. Without a terminal, the command never asks.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions

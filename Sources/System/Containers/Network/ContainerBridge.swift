@@ -26,8 +26,8 @@ package struct ContainerBridge: Sendable, Equatable {
         guard let name else {
             return absent(
                 "not configured",
-                "None is needed with the cluster's network (`godwit network enable`). Otherwise name a bridge of your "
-                    + "own (network.bridge, network.subnet)."
+                "No bridge is needed if the cluster's network is on (`godwit network enable`). Otherwise name a bridge "
+                    + "of your own (network.bridge, network.subnet)."
             )
         }
         guard let tool = try? Tool("ip", package: "iproute2") else {
