@@ -14,13 +14,10 @@ extension JobRecord {
     /// Whether a node works on the job, ran it last, or keeps its checkpoints.
     package func involves(_ node: NodeID) -> Bool { viewHolders.contains(node) }
 
-    /// The other records that the job's nodes need.
-    ///
-    /// They are computed again only when this record changes, so only immutable fields of other records may be read.
-    func viewReferences(in state: ClusterState) -> [ViewKey] {
-        var relatives = Array(sequence(first: id) { state.job($0)?.parent }.dropFirst())
-        if let gang = gangID { relatives += (0..<specification.memberCount).map { gang.child($0) } }
-        return relatives.map(ViewKey.job) + viewHolders.map(ViewKey.node)
+    /// The other records that the job's nodes need, besides the parent that comes with each job's record.
+    var viewReferences: [ViewKey] {
+        let members = gangID.map { gang in (0..<specification.memberCount).map { gang.child($0) } } ?? []
+        return members.map(ViewKey.job) + viewHolders.map(ViewKey.node)
     }
 
     /// The record as workers get it, so that the end of one task is not sent to all nodes of its array.

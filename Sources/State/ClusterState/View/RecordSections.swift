@@ -17,6 +17,11 @@ struct JobSection: ViewSection {
         record = job.inViews
     }
 
+    /// Each record refers only to its parent, so that an archived one takes its ancestors out of the view too.
+    static func references(of scope: String, in state: ClusterState) -> [ViewKey] {
+        state.job(JobID(rawValue: scope))?.parent.map { [ViewKey.job($0)] } ?? []
+    }
+
     static func changedScopes(in delta: StateDelta) -> ViewScopes { .only(delta.jobs.map(\.rawValue)) }
 }
 
@@ -59,7 +64,7 @@ struct WorkSection: ViewSection {
 
     static func references(of scope: String, in state: ClusterState) -> [ViewKey] {
         guard let job = state.job(JobID(rawValue: scope)) else { return [] }
-        var keys = [ViewKey.job(job.id)] + job.viewReferences(in: state)
+        var keys = [ViewKey.job(job.id)] + job.viewReferences
         for section in ViewSections.selectable { keys += section.scopes(for: job).map { section.key($0) } }
         return keys
     }
