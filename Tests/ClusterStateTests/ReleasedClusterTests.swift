@@ -3,10 +3,11 @@ import Foundation
 import JobModel
 import Testing
 
-/// The whole log and the last snapshot of a two-node cluster of 0.4.0 (format 9), and of one of 0.5.0 (format 10).
+/// The whole log and the last snapshot of clusters of 0.4.0 (format 9), 0.5.0 (format 10) and 0.6.0 (format 11).
 ///
-/// Both come from the released agent's `state.sqlite` and never change. The commands for logins, links, invitations,
-/// VPN clients, a site's network and a machine class were appended to the log on disk, and the agent applied them.
+/// All come from the released agent's `state.sqlite` and never change. In the first two, the commands for logins,
+/// links, invitations, VPN clients, a site's network and a machine class were appended to the log on disk, and the
+/// agent applied them.
 struct ReleasedClusterTests {
     /// Keys of messages, which a release may reword.
     private static let messageKeys: Set = ["message", "what"]
@@ -41,15 +42,16 @@ struct ReleasedClusterTests {
         return try written.symmetricDifference(fields(json, masking: masking)).sorted()
     }
 
-    @Test(arguments: [9, 10])
+    @Test(arguments: [9, 10, 11])
     func `A released snapshot keeps every field`(format: Int) throws {
         let state = try Self.snapshot(format)
         let differences = try Self.differences(state, Self.bytes("state-\(format).json"))
         #expect(differences == [])
-        #expect(state.version == format && state.access.isEnforced(.privacy) == (format == 10))
+        #expect(state.version == format)
+        #expect(state.access.isEnforced(.privacy) == (format >= 10))
     }
 
-    @Test(arguments: [9, 10])
+    @Test(arguments: [9, 10, 11])
     func `A released log gives the released snapshot`(format: Int) throws {
         var state = ClusterState()
         var differences: [String] = []
@@ -62,9 +64,9 @@ struct ReleasedClusterTests {
         #expect(differences == [])
     }
 
-    /// Format 11 has no released cluster, so this replays a run of `RandomCluster` that is upgraded from format 10.
+    /// Replays a run of `RandomCluster` that is upgraded from format 10.
     ///
-    /// The sample commands of formats 8 to 11 follow it. Until the release, `GODWIT_RECORD=1` records the state again.
+    /// The sample commands of formats 8 to 11 follow it. The snapshot is what 0.6.0 makes of them.
     @Test func `The logs of format 11 give the recorded snapshot`() throws {
         var state = ClusterState()
         for log in ["random-11", "log-8", "log-9", "log-10", "log-11"] {
@@ -72,15 +74,10 @@ struct ReleasedClusterTests {
                 _ = state.apply(try JSONDecoder().decode(Command.self, from: line))
             }
         }
-        if ProcessInfo.processInfo.environment["GODWIT_RECORD"] == "1" {
-            let encoder = JSONEncoder()
-            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-            try encoder.encode(state).write(to: Self.file("state-11.json"))
-        }
-        let recorded = try Self.bytes("state-11.json")
+        let recorded = try Self.bytes("random-11.json")
         let afterReplay = try Self.differences(state, recorded, masking: Self.messageKeys)
         #expect(afterReplay == [])
-        let afterReading = try Self.differences(Self.snapshot(11), recorded)
+        let afterReading = try Self.differences(JSONDecoder().decode(ClusterState.self, from: recorded), recorded)
         #expect(afterReading == [])
     }
 }

@@ -66,7 +66,7 @@ struct StoredFormTests {
         let snapshot = try Self.bytes("state-7.json")
         #expect(try encoder.encode(state) == snapshot)
         #expect(try JSONDecoder().decode(ClusterState.self, from: snapshot) == state)
-        for line in try (8...11).flatMap({ try Self.bytes("log-\($0).jsonl").split(separator: UInt8(ascii: "\n")) }) {
+        for line in try (8...12).flatMap({ try Self.bytes("log-\($0).jsonl").split(separator: UInt8(ascii: "\n")) }) {
             #expect(try encoder.encode(JSONDecoder().decode(Command.self, from: line)) == line)
             names.insert(String(decoding: line.dropFirst(2).prefix { $0 != UInt8(ascii: "\"") }, as: UTF8.self))
         }

@@ -13,7 +13,7 @@ extension ClusterState {
     /// The command that raises a single-node cluster's version to include a feature; nil if none is needed.
     package func versionRaise(for feature: StateFeature) -> Command? {
         guard setsOwnVersion, !has(feature) else { return nil }
-        let raises: [Command] = [.flow(.raiseVersion), .flow(.raiseToVersion11)]
+        let raises: [Command] = [.flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.raiseToVersion12)]
         return raises.first { feature.exists(in: $0.requiredVersion) }
     }
 
@@ -39,8 +39,10 @@ extension ClusterState {
     /// The version that a node of this release registers with.
     ///
     /// A registration raises the cluster's version. A single node therefore registers an older one, so that earlier
-    /// releases can still join.
-    package var versionToRegister: Int { isSingleNode ? max(version, StateVersion.initial) : Self.newestVersion }
+    /// releases can still join, unless a submission has raised its format: its jobs need the newest rules.
+    package var versionToRegister: Int {
+        isSingleNode && !has(.jobMeasurements) ? max(version, StateVersion.initial) : Self.newestVersion
+    }
 
     func upgradeNeeded(to needed: Int) -> Refusal {
         let olderNodes = members.filter { $0.state.isLive && $0.speaks < needed }

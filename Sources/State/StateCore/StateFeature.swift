@@ -156,6 +156,9 @@ package enum StateFeature: Sendable {
     /// The program of a failed call can leave a message for its caller.
     case failureMessages
 
+    /// A job whose result is in doubt fails instead of completing.
+    case resultDoubts
+
     /// The state version that introduced the feature.
     package var version: Int {
         switch self {
@@ -185,6 +188,7 @@ package enum StateFeature: Sendable {
         case .stacks: 11
         case .activities: 11
         case .renewableTokens, .failureMessages: 11
+        case .resultDoubts: 12
         }
     }
 

@@ -3,7 +3,7 @@ package import ClusterModel
 /// The versions of commands and stored state.
 package enum StateVersion {
     /// The newest state format that this program supports.
-    package static let newest = 11
+    package static let newest = 12
     /// The state format that a single node starts with.
     ///
     /// Agents of release 0.4.0 and later can join that node until it uses a newer feature.

@@ -1,7 +1,7 @@
 # A cluster with three machines of its own, and up to 20 more in a cloud while jobs wait.
 # Put in your own names and image, and the package and the credentials beside it. The manual's reference/cluster-file.md has all keys.
 cluster: lab
-package: ./godwit_0.6.0_amd64.deb
+package: ./godwit_0.7.0_amd64.deb
 currency: EUR
 
 sites:

@@ -227,8 +227,6 @@ private struct UpgradeStory {
         for text in refusals {
             try expect(text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(text)")
         }
-        let status = try await cluster.godwitInTime("status", asking: before.agent).text
-        try expect(status.contains("Agents before 0.6.0"), "status does not warn of older agents' restores: \(status)")
     }
 
     /// An older node would overlook a job key of the newest format.

@@ -106,9 +106,9 @@ package struct AdmissionChain: Sendable {
         var job = specification
         var account = UnixUser?.none
         // A new cluster keeps an old state format so that older agents can join. Upgrade the format now, because the
-        // old format neither keeps jobs private nor records their resource usage. A dry run records nothing, so it
-        // needs an upgrade only for privacy.
-        var feature: StateFeature? = .jobMeasurements
+        // old format neither keeps jobs private nor fails a doubtful result. A dry run records nothing, so it needs an
+        // upgrade only for privacy.
+        var feature: StateFeature? = .resultDoubts
         if entry.isPlan { feature = await replica.visibility.isRestricted ? .privacy : nil }
         if let feature, let formatUpgrade = await replica.state.versionRaise(for: feature) {
             _ = try await replica.commit(formatUpgrade)

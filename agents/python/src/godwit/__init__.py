@@ -6,7 +6,7 @@ from ._executor import Executor, TaskError
 from ._files import Dataset, Volume
 from ._jobs import Job, LogLine
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 __all__ = [
     "APIError",
