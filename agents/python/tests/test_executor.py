@@ -28,6 +28,7 @@ class ExecutorTests(Case):
     def setUp(self) -> None:
         super().setUp()
         self.started, self.cancelled = threading.Event(), list[str]()
+        self.states = list[str]()
         self.client = mock.Mock(submit=self.submit, user="ada")
         self.executor = Executor({"image": "python"}, client=self.client, max_workers=1)
         self.addCleanup(self.executor.shutdown)
@@ -35,7 +36,7 @@ class ExecutorTests(Case):
     def submit(self, keys: dict[str, Any], project: None, attachments: dict[str, bytes]) -> mock.Mock:
         job = mock.Mock(builds=[], logs=lambda tail: [], cancel=lambda: self.cancelled.append(keys["name"]))
 
-        def watch(_: float) -> Iterator[dict[str, str]]:
+        def watch(_: float) -> Iterator[dict[str, Any]]:
             if keys["name"].startswith("input"):
                 for summary in itertools.repeat({"state": "running"}):
                     yield summary
@@ -48,7 +49,10 @@ class ExecutorTests(Case):
             status = subprocess.run(command, cwd=folder, capture_output=True, check=False).returncode
             job.results().name = "ada~executor-results@1"
             job.results().read = lambda path: (folder / path).read_bytes()
-            yield {"name": keys["name"], "state": "failed" if status else "completed", "message": f"code {status}"}
+            if status and not keys["output"].get("always"):
+                job.results.side_effect = AssertionError("a failed job has stored nothing")
+            self.states.append("failed" if status else "completed")
+            yield {"name": keys["name"], "state": self.states[-1], "message": f"code {status}", "exitCode": status}
 
         job.watch = watch
         return job
@@ -72,6 +76,11 @@ class ExecutorTests(Case):
             self.executor.submit(threading.Lock).result()
         with self.assertRaisesRegex(JobFailed, "code 3"):
             self.executor.submit(os._exit, 3).result()
+
+    def test_a_call_without_a_value_is_a_failed_job(self) -> None:
+        calls: list[Any] = [int, lambda: 1 / 0, only_here, threading.Lock, sys.exit, ValueError]
+        concurrent.futures.wait([self.executor.submit(call) for call in calls])
+        self.assertEqual(self.states, ["completed", "failed", "failed", "failed", "failed", "completed"])
 
     def test_only_code_needs_the_same_python(self) -> None:
         with mock.patch.object(_task, "PYTHON", "cpython 3.1"):

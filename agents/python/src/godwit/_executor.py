@@ -141,7 +141,8 @@ class Executor(concurrent.futures.Executor):
         keys["command"] = [self._python, "/godwit-task.zip", "/godwit-call", path if self._project else f"/{path}"]
         if not self._project:
             files.append({"folder": True, "to": f"/{OUTCOMES}"})
-            keys["output"] = {"dataset": f"{self._client.user}~executor-results", "paths": [f"/{OUTCOMES}"]}
+            dataset = f"{self._client.user}~executor-results"
+            keys["output"] = {"dataset": dataset, "paths": [f"/{OUTCOMES}"], "always": True}
         keys["files"] = [*self._job.get("files", []), *files]
         job = self._client.submit(keys, project=self._project, attachments=attachments)
         with contextlib.closing(job.watch(0.5)) as summaries:
@@ -150,15 +151,18 @@ class Executor(concurrent.futures.Executor):
                 if future.cancelled():
                     _cancel(job)
                     return None
-        if summary["state"] != "completed":
+        # After any other exit, the results are missing or those of an earlier attempt.
+        has_raised = summary["state"] == "failed" and summary.get("exitCode") == _task.CALL_FAILED
+        if summary["state"] != "completed" and not has_raised:
             raise JobFailed(_explained(job, summary))
         try:
             results = job.results()
+            outcome = results.read(path)
         except APIError as error:
             if error.status != 404:
                 raise
-            raise JobFailed(f"job {job.name} exited before the function returned") from error
-        outcome = results.read(path)
+            early = f"job {job.name} exited before the function returned"
+            raise JobFailed(_explained(job, summary) if has_raised else early) from error
         # A user's versions are limited, and nobody reads this one again. If it stays, the cluster prunes it later.
         with contextlib.suppress(APIError):
             self._client.request("DELETE", f"/datasets/{segment(results.name)}")

@@ -16,6 +16,8 @@ import types
 from typing import Any
 
 PYTHON = f"{sys.implementation.name} {sys.version_info[0]}.{sys.version_info[1]}"
+# The exit code of a job whose outcome is an exception or a problem. Python itself never exits with it.
+CALL_FAILED = 70
 
 
 def cloudpickle() -> types.ModuleType | None:
@@ -73,6 +75,7 @@ def run(call: bytes) -> bytes:
     except Exception as error:  # noqa: BLE001 (unpickling runs any code)
         remedy = "; add it to the project or to its requirements" if isinstance(error, ImportError) else ""
         problem = f"the job's Python cannot load the function or its arguments: {error}{remedy}"
+        print(problem, file=sys.stderr)
         return dumps(None, problem=problem, traceback=traceback.format_exc())
     facts = {}
     try:
@@ -83,15 +86,19 @@ def run(call: bytes) -> bytes:
     try:
         return dumps(value, **facts)
     except Exception as error:  # noqa: BLE001 (pickling runs any code)
-        return dumps(None, problem=f"the job cannot pickle its {type(value).__name__}: {error}", **facts)
+        problem = f"the job cannot pickle its {type(value).__name__}: {error}"
+        print(problem, file=sys.stderr)
+        return dumps(None, problem=problem, **facts)
 
 
 if __name__ == "__main__":
     # The function may change the working directory.
     source, target = map(os.path.abspath, sys.argv[1:])
     sys.path.insert(1, os.getcwd())
+    # The folder is made first, or a killed job would also be blamed for a missing output.
+    os.makedirs(os.path.dirname(target), exist_ok=True)
     with open(source, "rb") as call_file:
         outcome = run(call_file.read())
-    os.makedirs(os.path.dirname(target), exist_ok=True)
     with open(target, "wb") as outcome_file:
         outcome_file.write(outcome)
+    sys.exit(CALL_FAILED if facts_of(outcome).keys() & {"problem", "traceback"} else 0)
