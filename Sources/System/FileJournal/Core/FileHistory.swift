@@ -68,7 +68,7 @@ struct FileHistory: Sendable {
         isComplete =
             isContiguous
             && containerSegments.dropFirst(isStopped ? 1 : 0).allSatisfy {
-                $0.endTime != nil && !$0.records.contains(.gap)
+                ($0.endTime != nil || $0.isLost) && !$0.records.contains(.gap)
             }
         endTime = containerSegments.last?.endTime
         let startsFromScratch = segments.first?.attempt != nil
@@ -139,6 +139,8 @@ struct FileHistory: Sendable {
         case .exposed(let id): openedByOtherWriters.insert(id)
         case .unwatched(let id): unwatchedFiles.insert(id)
         case .closed(let id, let size): closedSizes[id] = size
+        // Nobody has watched for other writers since.
+        case .lost: unwatchedFiles.formUnion(writes.keys)
         case .begin, .origin, .resumed, .modified, .open, .gap, .end: break
         }
     }

@@ -43,6 +43,10 @@ enum JournalRecord: Equatable, Sendable {
     /// Some of the job's file accesses may be missing from the segment.
     case gap
     case end(time: Int64)
+    /// Takes the place of ``end(time:)`` if the node was lost, but had stored a record before each open for writing.
+    ///
+    /// Events for which the job does not wait may be missing for its last moment, and so is the segment's summary.
+    case lost
 
     var line: String {
         switch self {
@@ -69,6 +73,7 @@ enum JournalRecord: Equatable, Sendable {
         case .closed(let id, let size): "closed \(id) \(size)\n"
         case .gap: "gap\n"
         case .end(let time): "end \(time)\n"
+        case .lost: "lost\n"
         }
     }
 
@@ -117,6 +122,7 @@ private struct Fields {
         case "closed": try .closed(number(), size: size())
         case "gap": .gap
         case "end": try .end(time: number())
+        case "lost": .lost
         default: throw Malformed()
         }
     }
