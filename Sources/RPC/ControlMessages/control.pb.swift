@@ -2460,6 +2460,9 @@ package nonisolated struct WireJobSubmitRequest: Sendable {
   /// The hash of a key, as in TokenCreateRequest. Its holder acts as the submitter, with the role submit, while the job has a container.
   package var tokenHash: String = String()
 
+  /// The client is going to print the job's output, and must get every byte; see JobLogsRequest.is_follower.
+  package var isFollowed: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -4049,6 +4052,10 @@ package nonisolated struct WireJobLogsRequest: Sendable {
   /// an init container or a sidecar; absent: the main container
   package var container: String = String()
 
+  /// For the owner of a job that was submitted with is_followed: the lines include marks, and the job waits for this
+  /// reader, until five minutes after its last request has ended. With no_stdout and no_stderr, only that time is renewed.
+  package var isFollower: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -4094,11 +4101,45 @@ package nonisolated struct WireLogLine: Sendable {
   /// of the container that wrote it; 0: unknown
   package var incarnation: UInt32 = 0
 
+  /// the job did not write it; it says that lines are missing
+  package var isGap: Bool = false
+
+  /// set for an empty partial line that only states the position of its stream
+  package var mark: WireStreamMark {
+    get {_mark ?? WireStreamMark()}
+    set {_mark = newValue}
+  }
+  /// Returns true if `mark` has been explicitly set.
+  package var hasMark: Bool {self._mark != nil}
+  /// Clears the value of `mark`. Subsequent reads from it will return its default value.
+  package mutating func clearMark() {self._mark = nil}
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
 
   fileprivate var _member: UInt32? = nil
+  fileprivate var _mark: WireStreamMark? = nil
+}
+
+/// How much a job has written to stdout or stderr since its first start. A restore goes back to the checkpoint's position.
+package nonisolated struct WireStreamMark: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  /// in bytes
+  package var offset: UInt64 = 0
+
+  /// the CRC-32 of those bytes, as in zlib
+  package var checksum: UInt32 = 0
+
+  /// the container writes no more
+  package var isEnd: Bool = false
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
 }
 
 package nonisolated struct WireJobCheckpointRequest: Sendable {
@@ -8764,7 +8805,7 @@ nonisolated extension WireEnclosure.Need: SwiftProtobuf._ProtoNameProviding {
 
 nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobSubmitRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}document\0\u{3}allow_infeasible\0\u{3}idempotency_key\0\u{3}refuse_missing\0\u{4}~\u{1}token_hash\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}document\0\u{3}allow_infeasible\0\u{3}idempotency_key\0\u{3}refuse_missing\0\u{4}~\u{1}token_hash\0\u{4}\u{a}is_followed\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8777,6 +8818,7 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
       case 3: try { try decoder.decodeSingularStringField(value: &self.idempotencyKey) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.refuseMissing) }()
       case 130: try { try decoder.decodeSingularStringField(value: &self.tokenHash) }()
+      case 140: try { try decoder.decodeSingularBoolField(value: &self.isFollowed) }()
       default: break
       }
     }
@@ -8802,6 +8844,9 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
     if !self.tokenHash.isEmpty {
       try visitor.visitSingularStringField(value: self.tokenHash, fieldNumber: 130)
     }
+    if self.isFollowed != false {
+      try visitor.visitSingularBoolField(value: self.isFollowed, fieldNumber: 140)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8811,6 +8856,7 @@ nonisolated extension WireJobSubmitRequest: SwiftProtobuf.Message, SwiftProtobuf
     if lhs.idempotencyKey != rhs.idempotencyKey {return false}
     if lhs.refuseMissing != rhs.refuseMissing {return false}
     if lhs.tokenHash != rhs.tokenHash {return false}
+    if lhs.isFollowed != rhs.isFollowed {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -11397,7 +11443,7 @@ nonisolated extension WireSample: SwiftProtobuf.Message, SwiftProtobuf._MessageI
 
 nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobLogsRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}follow\0\u{3}tail_lines\0\u{3}no_stdout\0\u{3}no_stderr\0\u{1}container\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}follow\0\u{3}tail_lines\0\u{3}no_stdout\0\u{3}no_stderr\0\u{1}container\0\u{4}F\u{2}is_follower\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -11411,6 +11457,7 @@ nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 4: try { try decoder.decodeSingularBoolField(value: &self.noStdout) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.noStderr) }()
       case 6: try { try decoder.decodeSingularStringField(value: &self.container) }()
+      case 140: try { try decoder.decodeSingularBoolField(value: &self.isFollower) }()
       default: break
       }
     }
@@ -11439,6 +11486,9 @@ nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if !self.container.isEmpty {
       try visitor.visitSingularStringField(value: self.container, fieldNumber: 6)
     }
+    if self.isFollower != false {
+      try visitor.visitSingularBoolField(value: self.isFollower, fieldNumber: 140)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -11449,6 +11499,7 @@ nonisolated extension WireJobLogsRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.noStdout != rhs.noStdout {return false}
     if lhs.noStderr != rhs.noStderr {return false}
     if lhs.container != rhs.container {return false}
+    if lhs.isFollower != rhs.isFollower {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -11486,7 +11537,7 @@ nonisolated extension WireJobLogsReply: SwiftProtobuf.Message, SwiftProtobuf._Me
 
 nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".LogLine"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{3}is_stderr\0\u{1}text\0\u{3}is_partial\0\u{1}incarnation\0\u{2}`\u{1}member\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{3}time_unix_seconds\0\u{3}is_stderr\0\u{1}text\0\u{3}is_partial\0\u{1}incarnation\0\u{2}`\u{1}member\0\u{4}'is_gap\0\u{1}mark\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -11500,6 +11551,8 @@ nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._Message
       case 4: try { try decoder.decodeSingularBoolField(value: &self.isPartial) }()
       case 5: try { try decoder.decodeSingularUInt32Field(value: &self.incarnation) }()
       case 101: try { try decoder.decodeSingularUInt32Field(value: &self._member) }()
+      case 140: try { try decoder.decodeSingularBoolField(value: &self.isGap) }()
+      case 141: try { try decoder.decodeSingularMessageField(value: &self._mark) }()
       default: break
       }
     }
@@ -11528,6 +11581,12 @@ nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._Message
     try { if let v = self._member {
       try visitor.visitSingularUInt32Field(value: v, fieldNumber: 101)
     } }()
+    if self.isGap != false {
+      try visitor.visitSingularBoolField(value: self.isGap, fieldNumber: 140)
+    }
+    try { if let v = self._mark {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 141)
+    } }()
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -11538,6 +11597,48 @@ nonisolated extension WireLogLine: SwiftProtobuf.Message, SwiftProtobuf._Message
     if lhs.isPartial != rhs.isPartial {return false}
     if lhs._member != rhs._member {return false}
     if lhs.incarnation != rhs.incarnation {return false}
+    if lhs.isGap != rhs.isGap {return false}
+    if lhs._mark != rhs._mark {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireStreamMark: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".StreamMark"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}offset\0\u{1}checksum\0\u{3}is_end\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularUInt64Field(value: &self.offset) }()
+      case 2: try { try decoder.decodeSingularUInt32Field(value: &self.checksum) }()
+      case 3: try { try decoder.decodeSingularBoolField(value: &self.isEnd) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    if self.offset != 0 {
+      try visitor.visitSingularUInt64Field(value: self.offset, fieldNumber: 1)
+    }
+    if self.checksum != 0 {
+      try visitor.visitSingularUInt32Field(value: self.checksum, fieldNumber: 2)
+    }
+    if self.isEnd != false {
+      try visitor.visitSingularBoolField(value: self.isEnd, fieldNumber: 3)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireStreamMark, rhs: WireStreamMark) -> Bool {
+    if lhs.offset != rhs.offset {return false}
+    if lhs.checksum != rhs.checksum {return false}
+    if lhs.isEnd != rhs.isEnd {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

@@ -41,6 +41,9 @@ package nonisolated struct WireProjectRequest: Sendable {
   /// the zone of a deadline that names none
   package var utcOffsetMinutes: Int32 = 0
 
+  /// as in JobSubmitRequest
+  package var isFollowed: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -143,7 +146,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProjectRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}project\0\u{1}fetch\0\u{1}version\0\u{3}allow_infeasible\0\u{3}utc_offset_minutes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}project\0\u{1}fetch\0\u{1}version\0\u{3}allow_infeasible\0\u{3}utc_offset_minutes\0\u{3}is_followed\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -156,6 +159,7 @@ nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.version) }()
       case 4: try { try decoder.decodeSingularBoolField(value: &self.allowInfeasible) }()
       case 5: try { try decoder.decodeSingularSInt32Field(value: &self.utcOffsetMinutes) }()
+      case 6: try { try decoder.decodeSingularBoolField(value: &self.isFollowed) }()
       default: break
       }
     }
@@ -177,6 +181,9 @@ nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.utcOffsetMinutes != 0 {
       try visitor.visitSingularSInt32Field(value: self.utcOffsetMinutes, fieldNumber: 5)
     }
+    if self.isFollowed != false {
+      try visitor.visitSingularBoolField(value: self.isFollowed, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -186,6 +193,7 @@ nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.version != rhs.version {return false}
     if lhs.allowInfeasible != rhs.allowInfeasible {return false}
     if lhs.utcOffsetMinutes != rhs.utcOffsetMinutes {return false}
+    if lhs.isFollowed != rhs.isFollowed {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
