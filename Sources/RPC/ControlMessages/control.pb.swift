@@ -4206,6 +4206,9 @@ package nonisolated struct WireJobRestoreRequest: Sendable {
   /// without a checkpoint; absent: with one
   package var fromBeginning: Bool = false
 
+  /// with from_beginning: mounted files are not put back
+  package var keepsFiles: Bool = false
+
   /// answer as soon as the request is stored
   package var noWait: Bool = false
 
@@ -11719,7 +11722,7 @@ nonisolated extension WireJobCheckpointReply: SwiftProtobuf.Message, SwiftProtob
 
 nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".JobRestoreRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}generation\0\u{3}from_beginning\0\u{4}\u{7f}\u{1}no_wait\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}generation\0\u{3}from_beginning\0\u{3}keeps_files\0\u{4}~\u{1}no_wait\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -11730,6 +11733,7 @@ nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobu
       case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
       case 2: try { try decoder.decodeSingularUInt32Field(value: &self.generation) }()
       case 3: try { try decoder.decodeSingularBoolField(value: &self.fromBeginning) }()
+      case 4: try { try decoder.decodeSingularBoolField(value: &self.keepsFiles) }()
       case 130: try { try decoder.decodeSingularBoolField(value: &self.noWait) }()
       default: break
       }
@@ -11750,6 +11754,9 @@ nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobu
     if self.fromBeginning != false {
       try visitor.visitSingularBoolField(value: self.fromBeginning, fieldNumber: 3)
     }
+    if self.keepsFiles != false {
+      try visitor.visitSingularBoolField(value: self.keepsFiles, fieldNumber: 4)
+    }
     if self.noWait != false {
       try visitor.visitSingularBoolField(value: self.noWait, fieldNumber: 130)
     }
@@ -11760,6 +11767,7 @@ nonisolated extension WireJobRestoreRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs._job != rhs._job {return false}
     if lhs.generation != rhs.generation {return false}
     if lhs.fromBeginning != rhs.fromBeginning {return false}
+    if lhs.keepsFiles != rhs.keepsFiles {return false}
     if lhs.noWait != rhs.noWait {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
