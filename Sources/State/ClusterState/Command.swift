@@ -40,6 +40,8 @@ package indirect enum Command: Sendable, Equatable {
     case memory(MemoryCommand)
     /// Builds of the git branch that a service or function follows.
     case delivery(DeliveryCommand)
+    /// Results that may be wrong.
+    case doubt(DoubtCommand)
 
     /// The subsystem's own command.
     package var content: any SubsystemCommand {
@@ -70,6 +72,7 @@ package indirect enum Command: Sendable, Equatable {
         case .volume(let command): command
         case .memory(let command): command
         case .delivery(let command): command
+        case .doubt(let command): command
         }
     }
 
@@ -88,7 +91,7 @@ package indirect enum Command: Sendable, Equatable {
             decoderEntries(Self.secret), decoderEntries(Self.invitation), decoderEntries(Self.service),
             decoderEntries(Self.function),
             decoderEntries(Self.gang), decoderEntries(Self.dataset), decoderEntries(Self.volume),
-            decoderEntries(Self.memory), decoderEntries(Self.delivery),
+            decoderEntries(Self.memory), decoderEntries(Self.delivery), decoderEntries(Self.doubt),
         ].joined()
     )
 

@@ -45,7 +45,8 @@ extension JobChange {
         defer {
             if !record.state.isFinal, record.call?.failureMessage != nil { record.flow?.call?.failureMessage = nil }
         }
-        record.lastExit = exit
+        // If a doubt has ended a start, the exit that led to that start says more.
+        if !record.isInDoubt || ran != nil || record.request == nil { record.lastExit = exit }
         record.openCheckpoint = nil
         if case .checkpoint = record.request { record.request = nil }
         // Drop a stale eviction request, which state formats before 7 left behind when a drain interrupted a restore.
@@ -58,7 +59,7 @@ extension JobChange {
         checkObjective()
         cancelSleepOfLostWorkspace()
         if record.instance?.retirement != nil { return finish(.instanceStopped) }
-        if handleMemoryKill(exit) { return }
+        if endIfInDoubt(after: exit, keptOutput: keptOutput) || handleMemoryKill(exit) { return }
         switch record.request {
         case .cancel(_, _, let user):
             finish(.cancelled(by: user))

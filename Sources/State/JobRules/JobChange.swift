@@ -204,6 +204,7 @@ extension JobChange {
         record.failedRestores = []
         record.restoreRetry = nil
         record.failedCheckpoints = nil
+        record.changeDoubts { $0.acceptsFiles = nil }
         enter(.running, record.mirror?.message ?? record.runningMessage)
         let isFirst = record.firstStarted == time
         if let resumption = record.resumption {
@@ -233,9 +234,9 @@ extension JobChange {
 // MARK: The end
 
 extension JobChange {
-    /// Ends the job in the state that the event's kind names.
+    /// Ends the job in the state that the event's kind names, but never completes a job whose result is in doubt.
     mutating func finish(_ event: JobEvent) {
-        let event = record.datasets?.denial.map(JobEvent.denied) ?? event
+        let event = record.datasets?.denial.map(JobEvent.denied) ?? refusingCompletionInDoubt(event)
         let state: JobState = event.kind == .completed ? .completed : event.kind == .cancelled ? .cancelled : .failed
         record.ended = time
         record.awaitedWriter = nil

@@ -188,6 +188,10 @@ package struct JobRecord: Sendable, Codable, Equatable {
     ///
     /// They stay until the job ends, and a parent collects its children's warnings. Stored since state format 11.
     package internal(set) var fileWarnings: [String]?
+    /// What is known against the job's result; a member has the doubts of its gang.
+    ///
+    /// Stored since state format 12.
+    @BoxedOptional package internal(set) var doubts: JobDoubts?
     /// When the first OOM kill of this run was reported, if the job has `failOnOOM`.
     ///
     /// A cgroup's count of kills does not survive a migration or a restore. Stored since state format 11.

@@ -206,6 +206,7 @@ extension JobTable {
     /// Updates the run time, usage and history for a transition, without storing its record.
     mutating func account(for change: inout JobChange, after old: JobRecord?, into acceptance: inout Acceptance) {
         change.stopIfGPUFailed()
+        change.stopIfInDoubt()
         if let cost = change.settleRemoteAttempt(after: old) { remoteSpending.add(cost, at: change.time) }
         change.reconcileInstance()
         change.reconcileMemoryShortage()

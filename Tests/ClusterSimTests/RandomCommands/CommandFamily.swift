@@ -4,7 +4,7 @@ import ClusterState
 enum CommandFamily: CaseIterable {
     case attributed, job, flow, checkpoint, copy, steer, share, machine, migration, node, site, network, networkPolicy
     case trust, access, sealing, secret, user, invitation, service, function, gang, dataset, volume, memory
-    case delivery
+    case delivery, doubt
 
     init(_ command: Command) {
         switch command {
@@ -34,6 +34,7 @@ enum CommandFamily: CaseIterable {
         case .volume: self = .volume
         case .memory: self = .memory
         case .delivery: self = .delivery
+        case .doubt: self = .doubt
         }
     }
 }
@@ -68,6 +69,7 @@ extension RandomCluster {
         case .volume: .volume(volumeCommand())
         case .memory: memoryCommand().map(Command.memory)
         case .delivery: deliveryCommand()
+        case .doubt: doubtCommand().map(Command.doubt)
         }
     }
 }

@@ -4,7 +4,7 @@ import JobModel
 extension Invariant {
     static let all: [Self] = [
         ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData, ofUnknownData, ofVolumeWriters,
-        ofStacks, ofUsers, ofMemory, ofEstimates,
+        ofStacks, ofUsers, ofMemory, ofEstimates, ofDoubts,
     ]
     .flatMap(
         \.self

@@ -156,6 +156,7 @@ extension ClusterState {
             let name = job.specification.outputDataset, let pinned = job.datasets, pinned.denial == nil,
             content.origin == .stored
         else { throw Refusal(.stale, "Job \(id) can no longer write a dataset.") }
+        guard !job.isInDoubt else { throw Refusal(.conflict, "A result that is in doubt makes no version.") }
         try requireAccess(of: job, to: pinned.inputs, at: time)
         // Ignore a duplicate, which an agent sends if it restarts after storing the output.
         guard pinned.outputs.last.flatMap({ table[$0] })?.content != content else { return }

@@ -38,6 +38,7 @@ extension Command {
         case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
         case .function(.explainFailure(let job, _, _, _)): .job(job)
+        case .doubt(.reportDoubt(let job, _, _)): .job(job)
         case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
         case .migration(let command): command.senderRequirement

@@ -38,7 +38,7 @@ extension Command {
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
         case .steer(.steer(let control, let jobs)): .onJobs(jobs, control.verb.pastParticiple)
         case .steer(.changeObjective(let update)): .onJob(update.job, "Updated the objective of")
-        case .steer: nil
+        case .steer, .doubt(.reportDoubt): nil
         case .service(let command): command.auditAction
         case .function(.sendCall), .function(.explainFailure): nil
         case .function(.applyFunction): .onParent(nil, "Applied")

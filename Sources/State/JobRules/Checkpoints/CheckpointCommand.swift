@@ -118,6 +118,7 @@ extension JobTable {
         case .requestRestore(let job, let generation, let user, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.requestRestore(generation, by: user)
+                change.acceptFiles(forRestoreOf: generation)
             }
         case .importCheckpoint(let imported): try importCheckpoint(imported, in: cluster)
         case .adoptCheckpoints(let adoption): try adopt(adoption, in: cluster)

@@ -108,6 +108,7 @@ extension JobChange {
         entry.copies = nil
         record.catalog.append(entry)
         record.lastGeneration = entry.generation
+        if has(.resultDoubts) { record.changeDoubts { $0.imported = entry.generation } }
     }
 
     /// Marks a checkpoint generation for deletion at a user's request.

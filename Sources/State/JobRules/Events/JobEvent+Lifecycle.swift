@@ -178,7 +178,7 @@ extension JobEvent {
     /// Returns this final event with the job's CPU time, elapsed time, and warnings about output and files added.
     func withFinalSummary(_ job: JobRecord, at time: Timestamp) -> Self {
         var warning = job.outputWarning.map { message.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
-        if let all = job.fileWarnings, let last = all.last {
+        if let all = job.fileWarnings, let last = all.last, reason?.code != .resultInDoubt {
             warning += all.count == 1 ? " Warning: \(last)" : " Warning (the latest of several): \(last)"
         }
         return Self(

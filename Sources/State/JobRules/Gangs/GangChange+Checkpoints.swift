@@ -106,7 +106,7 @@ extension JobTable {
         }
     }
 
-    private mutating func changeGang(
+    mutating func changeGang(
         of member: JobID,
         at time: Timestamp,
         in cluster: JobContext,

@@ -54,10 +54,11 @@ extension JobChange {
         if let exit = open?.exit { handleContainerEnd(exit) }
     }
 
-    /// Copies the gang's scheduling options, pause and lock to the member, and ends the member with the gang.
+    /// Copies the gang's scheduling options, doubts, pause and lock to the member, and ends the member with the gang.
     mutating func syncWith(gang: JobRecord) {
         guard !record.state.isFinal else { return }
         record.specification.scheduling = gang.specification.scheduling
+        record.doubts = gang.doubts
         // Freezing a member before all members are running would keep the others from starting.
         let mayFreeze = gang.incarnationStarted != nil && record.state.mayHaveContainer
         record.pause = mayFreeze ? gang.pause : nil

@@ -53,7 +53,7 @@ struct CallHook: JobHook {
     private func call(of key: ContainerKey, in context: HookContext) async -> JobRecord? {
         guard let record = await context.newestState.job(key.job), record.role.returnsResult,
             record.incarnation == key.incarnation, record.node == context.node, record.state.mayHaveContainer,
-            record.state != .stopping
+            record.state != .stopping, !record.isInDoubt
         else { return nil }
         return record
     }

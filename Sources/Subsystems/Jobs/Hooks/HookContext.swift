@@ -55,6 +55,10 @@ import class Containers.WritePermit
     @discardableResult
     func report(_ commands: [Command]) async -> [Outcome] { await runner.report(commands) }
     func recordEvent(_ event: JobEvent) async { await runner.recordEvent(event) }
+    /// Reports something that speaks against the job's result, and returns whether the job may run on.
+    @discardableResult
+    func reportDoubt(_ doubt: Doubt) async -> Bool { await runner.reportDoubt(doubt) }
+    /// Leaves a note with the job; what may make its result wrong is a doubt instead.
     func warnAboutFiles(_ text: String) async { await runner.warnAboutFiles(text) }
     func recordFileRollback(_ sentence: String) async { await runner.recordFileRollback(sentence) }
 }

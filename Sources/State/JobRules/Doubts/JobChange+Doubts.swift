@@ -1,0 +1,93 @@
+import JobModel
+import StateCore
+
+// A job whose result is in doubt stops, and fails instead of completing.
+extension JobChange {
+    /// Stores a doubt, and ends a start or restore that is under way unless the doubt is accepted.
+    mutating func recordDoubt(_ doubt: Doubt) throws(Refusal) {
+        try warnAboutFiles(doubt.text)
+        guard record.hasResult else { return }
+        var doubt = doubt
+        doubt.isAccepted = record.accepts(doubt)
+        record.changeDoubts { $0.add(doubt) }
+        guard record.isInDoubt, record.state == .starting || record.state == .restoring,
+            !record.specification.execution.isExternallyManaged
+        else { return }
+        record.request = .move(grace: .zero, requested: time, by: record.submitter)
+        enter(.stopping, "Is being stopped, because its result is in doubt.")
+    }
+
+    /// Stops a job that is in doubt, where that loses no work; this runs after every transition.
+    ///
+    /// A running job is stopped with a checkpoint. If it cannot have one, it runs to its end, so that its user still
+    /// has a result to accept.
+    mutating func stopIfInDoubt() {
+        guard record.isInDoubt, record.role.hasOwnLifecycle, time != .epoch else { return }
+        if record.state == .queued || record.state == .suspended {
+            failInDoubt(.stopped)
+        } else if record.failedCheckpoints == nil, record.specification.checkpointBlocker == nil,
+            !record.specification.resources.hasUnsavableGPUs, !record.specification.execution.isExternallyManaged,
+            !record.role.returnsResult, record.canEvictWithCheckpoint(at: time)
+        {
+            record.request = .checkpoint(stops: true, requested: time)
+        }
+    }
+
+    /// Ends a job in doubt whose container has ended, and returns whether it did; this uses no retry.
+    ///
+    /// A cancellation takes precedence, and the success of the program takes its usual course.
+    mutating func endIfInDoubt(after exit: ContainerExit, keptOutput: String?) -> Bool {
+        guard record.isInDoubt, record.request?.isCancel != true else { return false }
+        let isStopped = record.request != nil || stoppedAtTimeLimit(exit) != nil
+        if isStopped || !record.succeeds(with: exit) {
+            failInDoubt(.stopped)
+        } else if record.role.returnsResult {
+            failInDoubt(.succeeded)
+        } else if keptOutput != nil, record.specification.outputDataset != nil {
+            failInDoubt(.outputWithheld)
+        }
+        return record.state.isFinal
+    }
+
+    private mutating func failInDoubt(_ end: JobDoubts.End) {
+        record.doubts?.end = end
+        finish(.resultInDoubt(record))
+    }
+
+    /// The event with which a job ends: the given one, unless that would complete a job in doubt.
+    mutating func refusingCompletionInDoubt(_ event: JobEvent) -> JobEvent {
+        guard event.kind == .completed, record.isInDoubt else { return event }
+        let end = record.doubts?.end ?? .succeeded
+        record.doubts?.end = end
+        return .resultInDoubt(record)
+    }
+
+    /// Takes a user's request for a restore as their word about the files, if it says where to continue.
+    mutating func acceptFiles(forRestoreOf generation: CheckpointGeneration?) {
+        let isImported = record.doubts?.imported.map { $0 == record.newestGoodCheckpoint?.generation } == true
+        guard has(.resultDoubts), generation != nil || isImported else { return }
+        record.changeDoubts { $0.acceptsFiles = true }
+    }
+}
+
+extension JobEvent {
+    fileprivate static func resultInDoubt(_ job: JobRecord) -> Self {
+        let open = job.doubts?.open ?? []
+        let hasSucceeded = job.doubts?.end != .stopped
+        let name = job.specification.name
+        let argument = name.contains("[") ? "'\(name)'" : name
+        let remedy =
+            if job.role == .member {
+                "See the multi-node job as a whole."
+            } else if job.role.returnsResult {
+                "Delete what it has written, and call it again."
+            } else {
+                "If its files are right, `godwit job accept \(argument)` \(hasSucceeded ? "completes" : "continues") it. "
+                    + "Otherwise delete its results, and run `godwit job restart \(argument)`."
+            }
+        let sentences =
+            [hasSucceeded ? "Its program succeeded, but its result is in doubt." : "Its result is in doubt."]
+            + open.suffix(2).map(\.text) + [remedy]
+        return Self(.failed, reason: Reason(.resultInDoubt, node: job.node), sentences.joined(separator: " "))
+    }
+}
