@@ -6,24 +6,25 @@ import Testing
 @testable import Jobs
 
 @Suite struct FileFindingsTests {
-    private let conflict = FileFindings(conflicts: ["/data/table"], possibleConflicts: ["/data/log"])
-    private let doubt = FileFindings(possibleConflicts: ["/data/log"])
-
-    @Test func byDefaultOnlyOwnChangesRestartAJob() {
-        #expect(conflict.action(nil, for: .recovery) == .restart)
-        #expect(doubt.action(nil, for: .recovery) == .continue)
+    @Test(arguments: [Resumption.Origin.recovery, .newest, .named])
+    func byDefaultAJobFails(origin: Resumption.Origin) {
+        #expect(FileFindings.action(nil, for: origin, isAccepted: false) == .fail)
     }
 
-    @Test func ruleDecidesOnlyWhenSomethingDiffers() {
-        #expect(conflict.action(.continue, for: .recovery) == .continue)
-        #expect(doubt.action(.restart, for: .recovery) == .restart)
-        #expect(doubt.action(.wait, for: .recovery) == .wait)
-        #expect(FileFindings().action(.wait, for: .recovery) == nil)
+    @Test func theRuleDecidesInARecovery() {
+        #expect(FileFindings.action(.continue, for: .recovery, isAccepted: false) == .continue)
+        #expect(FileFindings.action(.restart, for: .recovery, isAccepted: false) == .restart)
+        #expect(FileFindings.action(.wait, for: .recovery, isAccepted: false) == .wait)
     }
 
     @Test func requestedRestoreKeepsTheCheckpoints() {
-        #expect(conflict.action(nil, for: .newest) == .wait)
-        #expect(conflict.action(.wait, for: .named) == .continue)
+        #expect(FileFindings.action(.restart, for: .newest, isAccepted: false) == .wait)
+        #expect(FileFindings.action(.wait, for: .named, isAccepted: true) == .continue)
+    }
+
+    @Test func aDoubtNamesEachFileOnce() {
+        let findings = FileFindings(conflicts: ["/data/table"], possibleConflicts: ["/data/log", "/data/table"])
+        #expect(findings.doubt(since: "its start").paths == ["/data/table", "/data/log"])
     }
 
     @Test(arguments: [(100.5, 100.0), (160.0, 158.0)])
@@ -45,6 +46,6 @@ import Testing
 
     @Test func longListNamesTheFolderOfTheRest() {
         let paths = (1...13).map { "/data/out/a/\($0)" } + ["/data/out/b/1"]
-        #expect(FileFindings.list(paths).hasSuffix("/data/out/a/12 and 2 more in /data/out/"))
+        #expect(Doubt.list(paths).hasSuffix("/data/out/a/12 and 2 more in /data/out/"))
     }
 }

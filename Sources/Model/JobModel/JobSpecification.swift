@@ -269,9 +269,9 @@ extension JobSpecification {
 
         /// What a job does when files outside its container have changed since its checkpoint and cannot be put back.
         package enum ConflictPolicy: String, Sendable, Codable, CaseIterable {
-            /// It starts from the beginning, with a warning.
+            /// It starts from the beginning, on the files as they are.
             case restart
-            /// It is restored onto the files as they are, with a warning.
+            /// It is restored onto the files as they are, and every doubt about its result counts as accepted.
             case `continue`
             /// It stays queued until the files match again, or its user restarts it.
             case wait

@@ -189,7 +189,7 @@ import ResourceSamples
         guard !paths.isEmpty else { return }
         await runner.warnAboutFiles(
             "A migration released its locks for a moment. If programs on other machines use these lock files too, "
-                + "check the data that they guard: \(FileFindings.list(paths.sorted()))."
+                + "check the data that they guard: \(Doubt.list(paths.sorted()))."
         )
     }
 

@@ -3,9 +3,12 @@ import JobModel
 
 /// The file changes that cannot be rolled back before a job resumes, and the action that they require.
 struct FileFindings {
-    typealias Action = JobSpecification.CheckpointRules.ConflictPolicy
-
-    private static let listedPathLimit = 12
+    /// What happens to a job whose files may not match its checkpoint.
+    enum Action {
+        case `continue`, restart, wait
+        /// The job fails with the reason `resultInDoubt`.
+        case fail
+    }
 
     /// The job's own changes that cannot be undone.
     var conflicts: [String] = []
@@ -16,36 +19,30 @@ struct FileFindings {
 
     var isEmpty: Bool { conflicts.isEmpty && possibleConflicts.isEmpty }
 
-    /// The action under the job's `onConflict` rule; nil if there are no findings.
-    func action(_ rule: Action?, for origin: Resumption.Origin) -> Action? {
-        if isEmpty { return nil }
-        let action = rule ?? (conflicts.isEmpty ? .continue : .restart)
-        return switch origin {
-        case .recovery: action
-        // Wait instead of restarting, because a user who asks for a restore does not expect to lose the checkpoints.
-        case .newest: action == .restart ? .wait : action
-        case .named: .continue
+    /// The action that findings require under the job's `onConflict` rule, unless its user has accepted the files.
+    static func action(
+        _ rule: JobSpecification.CheckpointRules.ConflictPolicy?,
+        for origin: Resumption.Origin,
+        isAccepted: Bool
+    ) -> Action {
+        if isAccepted { return .continue }
+        return switch rule {
+        case nil: .fail
+        case .continue: .continue
+        // A user who asks for a restore does not expect to lose the checkpoints.
+        case .restart: origin == .recovery ? .restart : .wait
+        case .wait: .wait
         }
     }
 
-    /// Describes the findings as the end of a sentence.
-    ///
-    /// Paths come last, because for a job with restricted data the message is truncated at the first path.
-    func text(since point: String) -> String {
+    /// The findings as a doubt about the job's result.
+    func doubt(since point: String, isAccepted: Bool = false) -> Doubt {
         let summary =
             conflicts.isEmpty
-            ? "files may have changed since \(point), and Godwit cannot tell whether the job alone changed them"
-            : "its changes to files since \(point) cannot be undone\(failure.map { " (\($0))" } ?? "")"
+            ? "Files may have changed since \(point), and Godwit cannot tell whether the job alone changed them"
+            : "Its changes to files since \(point) cannot be undone\(failure.map { " (\($0))" } ?? "")"
         var named: Set<String> = []
-        return "\(summary): \(Self.list((conflicts + possibleConflicts).filter { named.insert($0).inserted }))."
-    }
-
-    /// Names the first paths, and the folders that hold the rest.
-    static func list(_ paths: [String]) -> String {
-        let named = paths.prefix(listedPathLimit).joined(separator: ", ")
-        let rest = paths.dropFirst(listedPathLimit).map { $0.split(separator: "/").dropLast() }
-        guard let first = rest.first else { return named }
-        let common = rest.reduce(first) { common, path in common.prefix(zip(common, path).prefix(while: ==).count) }
-        return "\(named) and \(rest.count) more in \(common.map { "/" + $0 }.joined())/"
+        let paths = (conflicts + possibleConflicts).filter { named.insert($0).inserted }
+        return Doubt(.files, summary, paths: paths, isAccepted: isAccepted)
     }
 }

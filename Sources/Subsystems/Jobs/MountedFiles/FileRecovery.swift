@@ -8,8 +8,8 @@ import Replication
 
 /// Rolls back a job's mounted files before it resumes from a checkpoint or starts again.
 ///
-/// It compares each writable mount with the job's file journal, and undoes the job's later changes. A job never resumes
-/// with files that differ from those at its checkpoint unless the user is warned.
+/// It compares each writable mount with the job's file journal, and undoes the job's later changes. If that cannot be
+/// done exactly, it changes nothing and reports a doubt, so that the job fails unless its user has accepted that.
 @NodeActor struct FileRecovery {
     enum Verdict {
         case proceed
@@ -48,26 +48,40 @@ import Replication
             with: .checkpoint(entry.segment, isStopped: isStopped),
             at: entry.taken
         )
-        let rule = plan.specification.checkpoint.onConflict
-        let origin = record.resumption?.origin ?? .recovery
+        let action = await actionOnFindings()
         var findings = Self.findings(of: rollbacks)
-        if findings.action(rule, for: origin) ?? .continue == .continue {
-            try await rollBack(rollbacks, to: name, &findings)
-        }
-        let text = findings.text(since: name)
-        switch findings.action(rule, for: origin) {
-        case nil: return .proceed
-        case .continue:
-            await context.warnAboutFiles("Check its results. It continued although \(text)")
+        if findings.isEmpty || action == .continue { try await rollBack(rollbacks, to: name, &findings) }
+        guard !findings.isEmpty else { return .proceed }
+        let doubt = findings.doubt(since: name, isAccepted: action != .fail)
+        switch action {
+        case .continue, .fail:
+            try await proceed(despite: doubt)
             return .proceed
         case .restart:
-            await context.warnAboutFiles("It started from the beginning, because \(text)")
+            try await proceed(despite: doubt)
             return .restart(reason: "Its mounted files no longer match \(name).")
         case .wait:
             let command = "godwit job restore \(await context.newestState.attemptOwner(of: record).id)"
             let choice = "`\(command) --generation \(entry.generation)` or `\(command) --from-beginning`"
-            return .wait(reason: "Decide with \(choice), because \(text)")
+            return .wait(reason: "Decide with \(choice). \(doubt.text)")
         }
+    }
+
+    private func actionOnFindings() async -> FileFindings.Action {
+        let state = await context.newestState
+        let origin = record.resumption?.origin ?? .recovery
+        let rule = plan.specification.checkpoint.onConflict
+        // Until all nodes know doubts, a job can only wait for its user's word.
+        guard state.mayUse(.resultDoubts) else {
+            return FileFindings.action(rule ?? .wait, for: origin, isAccepted: origin == .named)
+        }
+        let isAccepted = state.attemptOwner(of: record).doubts?.acceptsFiles == true
+        return FileFindings.action(rule, for: origin, isAccepted: isAccepted)
+    }
+
+    /// Reports a doubt, and ends the start or restore unless the doubt is accepted.
+    private func proceed(despite doubt: Doubt) async throws {
+        guard await context.reportDoubt(doubt) else { throw CancellationError() }
     }
 
     /// Rolls the files back to the start of the attempt, if it has run before.
@@ -80,9 +94,11 @@ import Replication
             at: owner.earliestWrite
         )
         var findings = Self.findings(of: rollbacks)
-        try await rollBack(rollbacks, to: "its start", &findings)
+        // With `onConflict: restart`, its user has asked for a start on the files as they are.
+        let isAccepted = [.continue, .restart].contains(await actionOnFindings())
+        if findings.isEmpty || isAccepted { try await rollBack(rollbacks, to: "its start", &findings) }
         guard !findings.isEmpty else { return }
-        await context.warnAboutFiles("Check its results. It ran again although \(findings.text(since: "its start"))")
+        try await proceed(despite: findings.doubt(since: "its start", isAccepted: isAccepted))
     }
 
     /// Reads the file journal from a checkpoint, which is extracted without its memory.
@@ -132,6 +148,7 @@ import Replication
         // With conflicts, change nothing. If the job has deleted an input, a partial rollback could also delete the
         // result that was computed from that input.
         guard findings.conflicts.isEmpty else { return findings.possibleConflicts += rollbacks.flatMap(\.changes) }
+        var setAside: [String] = []
         for rollback in rollbacks {
             // The job may have ended long ago, while a file server blocked the comparison.
             try Task.checkCancellation()
@@ -146,13 +163,19 @@ import Replication
             findings.conflicts += result.failed
             findings.failure = findings.failure ?? result.failure
             await report(result, to: point)
+            setAside += [result.backupInMount].compactMap(\.self)
         }
+        guard findings.isEmpty, !setAside.isEmpty else { return findings.possibleConflicts += setAside }
+        // A program that walks the mount would read its own lost work again.
+        let message = "For lack of space, what it wrote after \(point) was moved to a folder that you should delete"
+        let isAccepted = plan.specification.checkpoint.onConflict == .restart && record.resumption == nil
+        try await proceed(despite: Doubt(.files, message, paths: setAside, isAccepted: isAccepted))
     }
 
     private func report(_ result: RollbackResult, to point: String) async {
         let sentences = [
             result.changed.isEmpty
-                ? nil : "Files were put back as they were at \(point): \(FileFindings.list(result.changed)).",
+                ? nil : "Files were put back as they were at \(point): \(Doubt.list(result.changed)).",
             result.backupOnNode.map {
                 "What changed after \(point) is kept for a week on node \(context.node), in \($0)."
             },
@@ -161,12 +184,8 @@ import Replication
         if !result.pathsWithNewInode.isEmpty {
             await context.warnAboutFiles(
                 "Open files that were deleted after \(point) came back as copies, which a program may refuse to change "
-                    + "or delete: \(FileFindings.list(result.pathsWithNewInode))."
+                    + "or delete: \(Doubt.list(result.pathsWithNewInode))."
             )
         }
-        guard let folder = result.backupInMount else { return }
-        await context.warnAboutFiles(
-            "For lack of space, what it wrote after \(point) was moved to a folder that you can delete: \(folder)."
-        )
     }
 }
