@@ -30,6 +30,9 @@ package struct MountKey: Sendable, Hashable {
     /// The key for the file systems that one job mentions.
     package static func mentions(of job: JobID) -> Self { Self(hashing: "mentions \(job.rawValue)") }
 
+    /// The key for the very folders that a job, or a gang, has had on its previous nodes.
+    package static func earlierFolders(of job: JobID) -> Self { Self(hashing: "earlier folders \(job.rawValue)") }
+
     fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }
 
     /// The node labels that report these keys as unavailable.
@@ -62,7 +65,14 @@ extension JobSpecification {
     }
 
     /// The keys in `keys` that the job needs, each with its name for messages.
-    package func mounts(among keys: Set<MountKey>, of user: UserID?, job: JobID) -> [(key: MountKey, name: String)] {
+    ///
+    /// `job` is the array or service, if there is one, and `task` the job itself or its gang.
+    package func mounts(
+        among keys: Set<MountKey>,
+        of user: UserID?,
+        job: JobID,
+        task: JobID
+    ) -> [(key: MountKey, name: String)] {
         guard !keys.isEmpty, hasContainer else { return [] }
         var needed: [(key: MountKey, name: String)] = []
         for path in usedNodePaths + [workingDirectoryOnNode].compactMap(\.self) {
@@ -71,6 +81,7 @@ extension JobSpecification {
             needed += names.indices.prefix(16).map { (MountKey(names: names[...$0]), path) } + [(.path(path), path)]
         }
         needed.append((.mentions(of: job), "a file system that the job's command or environment mentions"))
+        needed.append((.earlierFolders(of: task), "the mounted folders of the job's previous node"))
         if let user {
             needed += volumes.map { (.volume($0.name, of: user), "volume '\($0.name)'") }
             needed += mounts.map { (.submounts(of: $0.source, for: user), "a file system below \($0.source)") }

@@ -7,13 +7,13 @@ extension JobRecord {
 
     /// The keys in `keys` that the job needs, each with its name for messages.
     package func mounts(among keys: Set<MountKey>) -> [(key: MountKey, name: String)] {
-        keys.isEmpty ? [] : specification.mounts(among: keys, of: submitter, job: mountFaultOwner)
+        keys.isEmpty ? [] : specification.mounts(among: keys, of: submitter, job: mountFaultOwner, task: gangID ?? id)
     }
 }
 
 extension PlacementCandidate {
     /// The keys in `keys` that the job needs, each with its name for messages.
     func mounts(among keys: Set<MountKey>) -> [(key: MountKey, name: String)] {
-        specification.mounts(among: keys, of: submitter, job: mountFaultOwner ?? id)
+        specification.mounts(among: keys, of: submitter, job: mountFaultOwner ?? id, task: id)
     }
 }

@@ -19,7 +19,9 @@ extension ContainerRuntime {
         let installed = FileSystem.parent(of: shim) + "/godwitd"
         let program = FileSystem.isExecutable(installed) ? installed : "/proc/self/exe"
         let process = try folder.tracker.start(tracking, program: program)
-        Task(name: "tracker.reap") { [watcher] in _ = try? await watcher.exit(of: process) }
+        Task(name: "tracker.reap") { [watcher] in
+            if (try? await watcher.exit(of: process))?.isSuccess == false { await Self.reportEarlyEnd(folder.tracker) }
+        }
     }
 
     /// Attaches the tracker to a container that has its mounts but has not run yet.
@@ -35,12 +37,20 @@ extension ContainerRuntime {
         }
     }
 
+    private static func reportEarlyEnd(_ tracker: TrackerChannel) async {
+        await onThread { bestEffort("mark a file journal as incomplete") { try tracker.reportEarlyEnd() } }
+    }
+
     private func callTracker(
         of id: ContainerID,
         _ request: @autoclosure () throws -> TrackerRequest
     ) async throws -> Bool {
         let tracker = try folder(of: id).tracker
-        guard tracker.isAlive else { return false }
+        guard tracker.isAlive else {
+            // A tracker that an earlier agent has started ends unnoticed.
+            if tracker.exists { await Self.reportEarlyEnd(tracker) }
+            return false
+        }
         try await tracker.call(request(), timeout: configuration.checkpointTimeout)
         return true
     }

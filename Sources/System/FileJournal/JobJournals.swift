@@ -5,7 +5,7 @@ internal import LinuxSystem
 /// Stores the file journals of a node's jobs, and the backups that rollbacks make (see ``RollbackBackup``).
 ///
 /// A volume's journals are stored beside the volume, so that they survive the loss of the node. The node keeps only a
-/// link to them.
+/// link to them. A mount's journals have a ``JournalReplica`` instead.
 package struct JournalStore: Sendable {
     private static let backupRetention = Duration.seconds(7 * 24 * 3600)
 
@@ -55,22 +55,30 @@ package struct JobJournals: Sendable {
     /// checkpoint.
     package func export(_ segment: SegmentID, to images: String, oldest: SegmentID?) throws {
         for key in keys {
-            try journal(key).export(segment, withData: !isShared(key), to: "\(images)/\(exportPrefix(key))")
+            try journal(key).export(segment, withData: !journal(key).isShared, to: "\(images)/\(exportPrefix(key))")
             try journal(key).prune(before: oldest ?? segment)
         }
     }
 
     /// Copies the node-local journals to a migration's CRIU image folder.
     package func exportForMigration(to images: String) throws {
-        for key in keys where !isShared(key) { try journal(key).exportAll(to: "\(images)/\(exportPrefix(key))") }
+        for key in keys where !journal(key).isShared {
+            try journal(key).exportAll(to: "\(images)/\(exportPrefix(key))")
+        }
     }
 
     /// Whether the job has journals on this node.
     package var exists: Bool { FileSystem.exists(folder) }
 
-    /// Deletes the job's journals.
+    /// The stores with replicas of the job's journals.
+    package var replicaStores: [ReplicaStore] { keys.compactMap { journal($0).replica?.store } }
+
+    /// Deletes the job's journals and their replicas.
     package func remove() throws {
-        for key in keys { try JournalStore.remove(journal(key).path) }
+        for key in keys {
+            try journal(key).replica?.remove()
+            try JournalStore.remove(journal(key).path)
+        }
         try FileSystem.removeAll(folder)
     }
 
@@ -87,5 +95,4 @@ package struct JobJournals: Sendable {
 
     private var folder: String { "\(store.journalsFolder)/\(job)" }
     private var keys: [String] { (try? FileSystem.list(folder)) ?? [] }
-    private func isShared(_ key: String) -> Bool { FileSystem.linkTarget(journal(key).path) != nil }
 }

@@ -12,6 +12,8 @@ package struct TrackedMount: Sendable {
     package let target: String
     /// Whether the folder's owner has turned tracking off.
     package let isExempt: Bool
+    /// The mount's path on the node, with symbolic links resolved.
+    let source: String
     let tree: MountTree
     let journals: JobJournals
     /// For a volume, the folder beside it in which all of the volume's nodes can reach its journals; nil for a host
@@ -43,13 +45,16 @@ package struct TrackedMount: Sendable {
             hidden: Set(nestedTargets.map { MountPath($0.utf8.dropFirst(normalizedTarget.utf8.count)) })
         )
         let path = source.realPath ?? "/"
+        self.source = path
         // In a volume, only its owner's jobs can create the exemption file, so no ownership check is needed.
         isExempt =
             sharedFolder == nil
             ? try user.withCredentials { Self.isExempt(path) } : FileSystem.exists("\(path)/\(Self.exemptionName)")
     }
 
-    var key: String { String(stableHash(target.utf8), radix: 16) }
+    static func key(of target: String) -> String { String(stableHash(normalized(target).utf8), radix: 16) }
+
+    var key: String { Self.key(of: target) }
     var journal: JournalFolder { journals.journal(key) }
 
     /// Creates the journal's folder, and imports the segments from a checkpoint's or migration's images.
@@ -70,7 +75,7 @@ package struct TrackedMount: Sendable {
         return true
     }
 
-    private static func normalized(_ path: String) -> String {
+    static func normalized(_ path: String) -> String {
         path.split(separator: "/").filter { $0 != "." }.map { "/" + $0 }.joined()
     }
 

@@ -9,6 +9,8 @@ import Testing
 final class TrackedShell {
     let folder = "/tmp/godwit-journal-\(getpid())-\(UInt32.random(in: 0 ... .max))"
     private let isVolume: Bool
+    /// Whether the journal outlasts a lost node.
+    private let survives: Bool
     private let user: UInt32?
     private var node = 0
     private var incarnation: UInt32 = 1
@@ -17,10 +19,16 @@ final class TrackedShell {
 
     var data: String { folder + "/data" }
     var store: JournalStore { JournalStore(stateFolder: "\(folder)/node\(node)") }
-    private var channel: TrackerChannel { TrackerChannel(folder: "\(folder)/container\(incarnation)") }
+    var channel: TrackerChannel { TrackerChannel(folder: "\(folder)/container\(incarnation)") }
 
-    init(isVolume: Bool = false, user: UInt32? = nil, prepared script: String = ":") async throws {
+    init(
+        isVolume: Bool = false,
+        survives: Bool = false,
+        user: UInt32? = nil,
+        prepared script: String = ":"
+    ) async throws {
         self.isVolume = isVolume
+        self.survives = survives
         self.user = user
         try FileSystem.createFolder(data)
         try await outside("chmod 777 .; " + script)
@@ -89,6 +97,7 @@ final class TrackedShell {
             Self.end(losingNode ? [tracker, shell] : [shell])
             if !losingNode { _ = try? ProcessControl.waitForChild(tracker) }
         }
+        if losingNode, !survives { try channel.reportEarlyEnd() }
         incarnation += 1
         if losingNode { node += 1 }
     }
@@ -140,7 +149,11 @@ final class TrackedShell {
             sharedFolder: isVolume ? data + ".recovery" : nil
         )
         let mount = try #require(opened)
-        try mount.prepare(images: images)
+        if survives, !isVolume {
+            _ = try JobMounts([mount], visible: [data]).prepare(images: images, substitutes: [], fetches: true)
+        } else {
+            try mount.prepare(images: images)
+        }
         return mount
     }
 

@@ -2,6 +2,7 @@ import Checkpointing
 import ClusterState
 import Copies
 import CoreMetrics
+import FileJournal
 import JobModel
 import LinuxSystem
 import Logging
@@ -190,6 +191,8 @@ import Telemetry
             }
         } catch _ where rollback.isCancelled {
             return (.failed(reason: "it was being stopped", skippedCheckpoints: []), .restoreBlocked)
+        } catch let other as OtherFolder {
+            return (.failed(reason: "\(other)", skippedCheckpoints: []), runner.reportFault(other, of: record).code)
         } catch RestoreProblem.damaged(let reason) {
             await bestEffort("mark a checkpoint as damaged", of: job) {
                 try await checkpointStore.markDamaged(job: job, generation: generation, reason: reason)

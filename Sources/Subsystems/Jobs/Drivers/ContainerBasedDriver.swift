@@ -1,5 +1,6 @@
 import ClusterState
 import CoreMetrics
+import FileJournal
 import JobModel
 import Logging
 import Metrics
@@ -67,6 +68,8 @@ extension ContainerBasedDriver {
             await runner.cleanUp(key)
         } catch let fault as MountFault {
             await startFailed(key, nodeFault: fault.code, "\(fault)")
+        } catch let other as OtherFolder {
+            await startFailed(key, nodeFault: runner.reportFault(other, of: record).code, "\(other)")
         } catch is StepFiles.FilesLost {
             await startFailed(key, .lost)
         } catch is StartFenced {

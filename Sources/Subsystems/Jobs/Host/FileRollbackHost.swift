@@ -17,6 +17,8 @@ package protocol FileRollbackHost: Sendable {
     /// Whether the checkpoint in `images` also stopped the container, which therefore wrote nothing afterwards.
     func wasStopped(_ job: JobID, at segment: SegmentID, images: String) -> Bool
     /// Opens the writable mounts and volumes; `images` is the folder of the checkpoint that the job resumes from.
+    ///
+    /// Throws `OtherFolder` if this node lacks a folder that the job had on its previous node.
     func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount]
     /// Deletes the journals of ended jobs, and expired copies of files that a rollback set aside.
     func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool)

@@ -1,4 +1,5 @@
 import ClusterState
+import FileJournal
 import JobModel
 import Placement
 import Replication
@@ -13,6 +14,8 @@ struct RequiredPath: Sendable, Hashable {
         case ambiguous
         /// The storage of this name is not mounted.
         case storage(String)
+        /// The path exists, but is not the folder that the job had before; the node may be tried again after a time.
+        case otherFolder(OtherFolder, until: ContinuousClock.Instant)
     }
 
     var key: MountKey
@@ -43,6 +46,7 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
         switch (state, need.absence) {
         // A failed automount may be a user's typing error, which must not degrade the cluster.
         case (.missing, .ambiguous), (.automountFailed, .ambiguous), (.automountFailed, .harmless): .mountMissing
+        case (.present, .otherFolder): .mountMissing
         default: .mountUnavailable
         }
     }
@@ -51,6 +55,7 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
     var description: String {
         switch (state, need.absence) {
         case (.unresponsive, _): "the file system of \(need.name) is not mounted or does not answer"
+        case (_, .otherFolder(let other, _)): other.description
         case (_, .storage(let storage)): "storage '\(storage)' of \(need.name) is not mounted"
         case (.automountFailed(let place), _):
             "the name is wrong or the file server is down, because the automounter cannot mount \(place)"
@@ -65,6 +70,11 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
                 (
                     "The file system at \(place) is not mounted or does not answer",
                     "Check its server, or mount it again."
+                )
+            case (_, .otherFolder):
+                (
+                    "\(need.name) is another folder than on the previous node of job \(job)",
+                    "Bring that node back, or cancel the job and run it again with `godwit job restart`."
                 )
             case (_, .storage(let storage)):
                 ("Storage '\(storage)' is not mounted (there is no \(need.path))", "Mount it there.")
@@ -121,6 +131,10 @@ extension ClusterState {
 
     /// Whether the fault is the node's and not the job's, and is still relevant.
     func isNodeFault(_ node: NodeID, for fault: MountFault, asking replica: Replica) async -> Bool {
+        if case .otherFolder(_, let end) = fault.need.absence {
+            guard ContinuousClock.now < end else { return false }
+            return (try? await replica.fates(of: [fault.job]))?[fault.job] != .ended
+        }
         if case .automountFailed = fault.state {
             // A script gets all folders that are open to its user, but has not asked for them.
             guard let job = job(fault.job), !job.state.isFinal else { return false }
@@ -128,7 +142,7 @@ extension ClusterState {
         }
         guard fault.state == .missing else { return fault.state != .present }
         switch fault.need.absence {
-        case .harmless: return false
+        case .harmless, .otherFolder: return false
         case .storage(let name): return volumes.storage(name).map(mountSentinel) == fault.need.path
         case .ambiguous:
             // Without an answer the job waits, which is better than failing it.

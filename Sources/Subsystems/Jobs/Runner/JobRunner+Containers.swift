@@ -40,6 +40,7 @@ extension JobRunner {
             record.specification.files.output != nil && record.specification.outputDataset == nil
             && !record.role.returnsResult
         plan.completedIterations = record.completedIterations
+        plan.hasRunBefore = record.firstStarted != nil
         if record.specification.tracksFiles, !settings.missingFeatures.contains(record.specification.checkpointFeature)
         {
             plan.trackedAttempt = await newestState.attemptOwner(of: record).attemptName

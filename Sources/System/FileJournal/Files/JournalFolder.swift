@@ -4,15 +4,20 @@ internal import LinuxSystem
 
 /// The segments of one job's journal for one mount, in a folder that only the agent can enter.
 package struct JournalFolder: Sendable, Codable {
-    private static let recordsLimit: Int64 = 256 << 20
+    static let recordsLimit: Int64 = 256 << 20
     /// The most saved content that a checkpoint includes, in bytes.
-    private static let checkpointDataLimit: Int64 = 256 << 20
+    static let checkpointDataLimit: Int64 = 256 << 20
     /// The most journal data that a migration copies while the job is frozen, in bytes.
     private static let migrationLimit: Int64 = 8 << 20
 
     let path: String
 
-    var ids: [SegmentID] { Set(((try? FileSystem.list(path)) ?? []).compactMap(SegmentID.of)).sorted() }
+    var ids: [SegmentID] {
+        Set([path, fetched.path].flatMap { (try? FileSystem.list($0)) ?? [] }.compactMap(SegmentID.of)).sorted()
+    }
+
+    /// Whether this is a volume's journal, which all of the volume's nodes reach.
+    var isShared: Bool { FileSystem.linkTarget(path) != nil }
 
     /// The first segment of the job's latest fresh start, and the name of that attempt.
     var origin: (id: SegmentID, attempt: String)? {
@@ -22,18 +27,40 @@ package struct JournalFolder: Sendable, Codable {
 
     /// Reads a segment; an unreadable one has no end record, and so counts as incomplete.
     func read(_ id: SegmentID, limit: Int64 = recordsLimit) -> Segment {
-        let bytes = try? open(id.recordsName).read(at: 0, count: min(limit, size(id.recordsName)))
-        return Segment(id: id, records: JournalRecord.parse(bytes ?? []), dataSize: size(id.dataName))
+        let folder = holder(of: id)
+        let size = folder.size(id.recordsName)
+        let bytes = (try? folder.open(id.recordsName).read(at: 0, count: min(limit, size))) ?? []
+        let isWhole =
+            bytes.count == size && WriteAheadMark(in: try? folder.open(id.markName))?.vouches(to: self) == true
+        return Segment(id: id, bytes: bytes, isWrittenAhead: isWhole, dataSize: folder.size(id.dataName))
     }
+
+    /// Opens the saved content to which the records of ``read(_:limit:)`` refer.
+    ///
+    /// A missing file is created, because a checkpoint omits empty data files.
+    func data(of id: SegmentID) throws -> OpenFile { try holder(of: id).open(id.dataName, O_RDONLY | O_CREAT) }
 
     func open(_ name: String, _ flags: Int32 = O_RDONLY) throws -> OpenFile { try OpenFile("\(path)/\(name)", flags) }
 
-    func clear() throws { for id in ids { try remove(id) } }
+    func clear() throws {
+        for id in ids { try remove(id) }
+        if let replica { replica.remove(files: replica.ids.flatMap(\.fileNames)) }
+    }
+
+    /// Deletes this node's copies of a segment.
+    func remove(_ id: SegmentID) throws {
+        for folder in [fetched.path, path] {
+            for name in id.fileNames { try FileSystem.removeAll("\(folder)/\(name)") }
+        }
+    }
 
     /// Deletes the segments before the oldest checkpoint, except the segment of the job's initial start.
     package func prune(before oldest: SegmentID) throws {
         let origin = origin?.id
         for id in ids where id < oldest && id != origin { try remove(id) }
+        guard let replica else { return }
+        // After a migration, this node may not know the initial start.
+        replica.remove(files: replica.ids.dropFirst().filter { $0 < oldest }.flatMap(\.fileNames))
     }
 
     /// Copies a checkpoint's segment to files whose paths begin with `prefix`.
@@ -73,8 +100,8 @@ package struct JournalFolder: Sendable, Codable {
 
     private func size(_ name: String) -> Int64 { FileSystem.status("\(path)/\(name)")?.size.rawValue ?? 0 }
 
-    private func remove(_ id: SegmentID) throws {
-        for name in [id.dataName, id.recordsName] { try FileSystem.removeAll("\(path)/\(name)") }
+    private func holder(of id: SegmentID) -> JournalFolder {
+        FileSystem.exists("\(fetched.path)/\(id.recordsName)") ? fetched : self
     }
 }
 

@@ -44,7 +44,7 @@ struct MountTree: Sendable {
             let folder = try openBeneath(path, Self.pathOnly | O_DIRECTORY)
             return try folder.names(limit: limit, skippingFiles: skippingFiles).compactMap { name in
                 let child = path.appending(name)
-                if hidden.contains(child) { return nil }
+                if hidden.contains(child) || name.starts(with: ReplicaStore.namePrefix.utf8) { return nil }
                 do { return (child, try folder.entry(name)) } catch let error as SystemError where error.isAbsent {
                     return nil
                 }
@@ -150,7 +150,7 @@ struct MountTree: Sendable {
 }
 
 /// The Unix user that a job runs as.
-package struct FileCredentials: Sendable, Codable {
+package struct FileCredentials: Sendable, Codable, Hashable {
     let user: UInt32
     let group: UInt32
     let groups: [UInt32]

@@ -148,12 +148,7 @@ struct RollbackRun {
         return true
     }
 
-    /// Opens a segment's data file.
-    ///
-    /// A missing file is created, because a checkpoint omits empty data files.
-    private func data(of copy: FileHistory.Copy) throws -> OpenFile {
-        try mount.journal.open(copy.segment.dataName, O_RDONLY | O_CREAT)
-    }
+    private func data(of copy: FileHistory.Copy) throws -> OpenFile { try mount.journal.data(of: copy.segment) }
 
     private func recordWrite(_ path: MountPath, _ version: FileVersion, _ access: WriteAccess) throws {
         writer.add(.writes(path, version, access))

@@ -98,6 +98,12 @@ package struct TrackerChannel: Sendable {
         _ = try? await waitUntil(within: timeout, every: .milliseconds(2)) { !isAlive }
     }
 
+    /// Records that the tracker has ended before its container, so that no node takes its journals for complete.
+    package func reportEarlyEnd() throws {
+        let settings = try readSettings()
+        for mount in settings.mounts { try mount.journal.withdrawMarks(of: settings.incarnation) }
+    }
+
     func readSettings() throws -> TrackerSettings { try read("json") }
 
     /// Executes the pending request in the tracker process.

@@ -86,6 +86,7 @@ package final class TrackerProcess {
             lastTick = MonotonicClock.nanoseconds()
             guard channel.exists else { return }
             for recorder in recorders { recorder.saveDeletedFiles() }
+            for mount in mounts { mount.recorder?.writer.replicator?.findDeletedInputs(in: mount.tree) }
             if flusher.isIdle { flusher.flush(recorders.flatMap { $0.writer.takeDirtyFiles() }) }
         }
         drainEvents()

@@ -206,7 +206,7 @@ def other_folder(cluster: Cluster) -> None:
     cluster.admin("node", "undrain", FAULTY)
     with emptied(data):
         done = cluster.attempt("job", "migrate", "mover", "--to", FAULTY)
-    expect("has other files" in " ".join(done.stderr.split()), done.stdout + done.stderr)
+    expect("is not the folder that the job has written" in " ".join(done.stderr.split()), done.stdout + done.stderr)
     expect_equal("its node", job.await_state("running")["node"], WELL)
     job.command("migrate", "--to", FAULTY)
 

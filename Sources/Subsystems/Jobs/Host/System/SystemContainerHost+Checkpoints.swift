@@ -119,11 +119,8 @@ extension SystemContainerHost: CheckpointHost {
 
     /// Adds the other files that a restore needs to CRIU's images.
     func completeImages(of key: ContainerKey, _ job: JobSpecification, in folders: CheckpointFolders) async throws {
-        if folders.root.hasSuffix(Self.migrationSuffix) {
-            await exportJournals(of: key, to: folders.images)
-            let mounts = try runtime.submounts(of: id(key)).added(to: job.mounts)
-            try await runtime.listMounts(mounts, of: id(key), images: folders.images)
-        }
+        if folders.root.hasSuffix(Self.migrationSuffix) { await exportJournals(of: key, to: folders.images) }
+        try await recordMounts(of: key, job, in: folders.images)
         try FileSystem.move("\(folders.root)/container.json", to: "\(folders.images)/\(Self.specificationName)")
         try saveGPUSuspension(of: key, in: folders.images)
         let image = jobImages.image(of: key.job)?.text ?? "\n"

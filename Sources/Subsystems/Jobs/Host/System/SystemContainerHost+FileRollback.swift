@@ -8,6 +8,8 @@ import Logging
 import Synchronization
 
 extension SystemContainerHost: FileRollbackHost {
+    private static let abandonedReplicaAge = Duration.seconds(24 * 3600)
+
     /// The path of a marker beside CRIU's images, which records that the checkpoint stopped the container.
     ///
     /// The marker has the job's ID in its name and contains the journal segment, so it is ignored once the checkpoint
@@ -50,23 +52,54 @@ extension SystemContainerHost: FileRollbackHost {
         return (try? JSONDecoder().decode(SegmentID.self, from: Data(bytes))) == segment
     }
 
+    /// Adds the identities of a frozen container's mounts to its dump.
+    func recordMounts(of key: ContainerKey, _ job: JobSpecification, in images: String) async throws {
+        try await runtime.mountIdentities(of: id(key), job, journals: journals[key.job.rawValue])?
+            .write(to: images, job: key.job.rawValue)
+    }
+
     package func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount] {
+        try await prepareMounts(of: plan, images: images, forRollback: true)
+    }
+
+    /// The file tracking of a container; `images` is nil if it starts from the beginning.
+    ///
+    /// Throws `OtherFolder` if this node lacks the folders that the job had before, even if the job is not tracked.
+    func tracking(of plan: ContainerPlan, images: String?) async throws -> FileTracking? {
+        guard let attempt = plan.trackedAttempt else {
+            guard let images, plan.specification.runsOnNodeFiles || !plan.specification.mounts.isEmpty else {
+                return nil
+            }
+            let submounts = try await submounts(of: plan, images: images)
+            _ = try await tryOnThread { [self] in
+                try substitutes(among: submounts.added(to: self.mounts(of: plan)), of: plan, images: images)
+            }
+            return nil
+        }
+        let mounts = try await prepareMounts(of: plan, images: images, forRollback: false).filter { !$0.isExempt }
+        guard !mounts.isEmpty else { return nil }
+        return FileTracking(mounts, incarnation: plan.key.incarnation.rawValue, attempt: images == nil ? attempt : nil)
+    }
+
+    /// Opens the writable mounts and volumes, checks that they are those of the job's past, and prepares their journals.
+    private func prepareMounts(
+        of plan: ContainerPlan,
+        images: String?,
+        forRollback: Bool
+    ) async throws -> [TrackedMount] {
         let submounts = try await submounts(of: plan, images: images)
         return try await tryOnThread { [self] in
             let job = plan.specification
             let jobMounts = submounts.added(to: mounts(of: plan))
             let targets = jobMounts.map(\.target) + job.volumes.map(\.target) + (job.datasets ?? []).map(\.target)
             let jobJournals = journals[plan.key.job.rawValue]
-            let user = plan.securityContext.map {
-                FileCredentials(user: $0.unixUser.uid, group: $0.unixUser.gid, groups: $0.unixUser.groups)
-            }
             let folders = try jobMounts.filter { !$0.isReadOnly }.compactMap { mount -> TrackedMount? in
                 let source = try runtime.userFiles.openWritable(mount, under: plan.securityContext)
                 return try TrackedMount(
                     source,
                     target: mount.target,
                     otherTargets: targets,
-                    user: user,
+                    user: plan.fileCredentials,
                     journals: jobJournals
                 )
             }
@@ -82,17 +115,36 @@ extension SystemContainerHost: FileRollbackHost {
                     sharedFolder: folder.recoveryPath
                 )
             }
-            for mount in folders + volumes where !mount.isExempt { try mount.prepare(images: images) }
-            return folders + volumes
+            let group = JobMounts(
+                folders,
+                visible: job.mounts.map(\.source) + [job.workingDirectoryOnNode].compactMap(\.self)
+            )
+            let others =
+                try images.map { try substitutes(among: jobMounts, of: plan, images: $0) }
+                ?? (hasRunOnlyElsewhere(plan) ? group.substitutesAtRestart() : [])
+            let unchanged = try group.prepare(images: images, substitutes: others, fetches: forRollback)
+            for mount in volumes where !mount.isExempt { try mount.prepare(images: images) }
+            return folders.filter { !unchanged.contains($0.target) } + volumes
         }
     }
 
-    /// The file tracking of a container; `images` is nil if it starts from the beginning.
-    func tracking(of plan: ContainerPlan, images: String?) async throws -> FileTracking? {
-        guard let attempt = plan.trackedAttempt else { return nil }
-        let mounts = try await writableMounts(of: plan, images: images).filter { !$0.isExempt }
-        guard !mounts.isEmpty else { return nil }
-        return FileTracking(mounts, incarnation: plan.key.incarnation.rawValue, attempt: images == nil ? attempt : nil)
+    /// The targets of the mounts that are other folders than in a dump, and may be; blocks the calling thread.
+    private func substitutes(
+        among all: [JobSpecification.Mount],
+        of plan: ContainerPlan,
+        images: String
+    ) throws -> Set<String> {
+        try MountIdentities(images: images, job: plan.key.job.rawValue)?.substitutes(
+            among: plan.specification.mountedFolders(among: all),
+            user: plan.fileCredentials,
+            journals: journals[plan.key.job.rawValue]
+        ) ?? []
+    }
+
+    /// Each container leaves a log on its node, even if it had no journal.
+    private func hasRunOnlyElsewhere(_ plan: ContainerPlan) -> Bool {
+        let job = plan.key.job
+        return plan.hasRunBefore && archive.folders(of: job) { unarchivedLogs(of: job) }.isEmpty
     }
 
     /// Deletes unneeded journals in a background task, because a volume's file server may hang.
@@ -102,8 +154,17 @@ extension SystemContainerHost: FileRollbackHost {
         guard !isSweepingJournals.withLock({ exchange(&$0, with: true) }) else { return }
         Task(name: "journal.sweep") { [self, journals] in
             defer { isSweepingJournals.withLock { $0 = false } }
+            var stores: Set<ReplicaStore> = []
             for job in journals.jobs where await hasEnded(JobID(rawValue: job)) {
+                stores.formUnion(journals[job].replicaStores)
                 await sweep { try journals[job].remove() }
+            }
+            // The only node that knew of a replica may be gone, so look at the others in the same store.
+            for store in stores {
+                let idleJobs = await onThread { store.jobs(idleSince: now - Self.abandonedReplicaAge) }
+                for job in idleJobs.shuffled().prefix(100) where await hasEnded(JobID(rawValue: job)) {
+                    await sweep { try store.remove(job: job) }
+                }
             }
             await sweep { try journals.expire(at: now) }
         }
@@ -118,6 +179,14 @@ extension SystemContainerHost: FileRollbackHost {
     private func sweep(_ body: @escaping @Sendable () throws -> Void) async {
         do { try await tryOnThread(body) } catch {
             logger.warning("journal.sweep.failed", metadata: ["error": "\(error)"])
+        }
+    }
+}
+
+extension ContainerPlan {
+    fileprivate var fileCredentials: FileCredentials? {
+        securityContext.map {
+            FileCredentials(user: $0.unixUser.uid, group: $0.unixUser.gid, groups: $0.unixUser.groups)
         }
     }
 }

@@ -243,8 +243,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         do {
             submounts = try await self.submounts(of: plan, images: folder)
             plan.submounts = submounts
-            let compared = submounts.added(to: plan.specification.mounts)
-            try runtime.requireSameMounts(compared, as: plan.securityContext?.unixUser, images: folder)
             volumes = try await plan.volumeMounts()
             tracking = try await self.tracking(of: plan, images: folder)
         } catch { throw RestoreProblem.unavailable(reason: "\(error)") }

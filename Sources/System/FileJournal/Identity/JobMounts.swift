@@ -1,0 +1,137 @@
+internal import Glibc
+internal import LinuxSystem
+
+/// The writable mounts of a job that is about to run on this node, with the replicas of their journals.
+package struct JobMounts {
+    private struct Member {
+        let mount: TrackedMount
+        let isOnNetwork: Bool
+        /// The stores on the mount's own file system.
+        let stores: [ReplicaStore]
+
+        func replica(in store: ReplicaStore) -> JournalReplica {
+            let scope: JournalReplica.Scope =
+                stores.contains(store) ? .everything : isOnNetwork ? .records : .untilFirstChange
+            return JournalReplica(store: store, name: "\(mount.journals.job).\(mount.key)", scope: scope)
+        }
+    }
+
+    private let members: [Member]
+
+    /// Finds the places for replicas; `visible` are the paths on the node that the job works in.
+    package init(_ mounts: [TrackedMount], visible: [String]) {
+        let mounts = mounts.filter { !$0.isExempt }
+        let user = mounts.first?.tree.user
+        let isRoot = Privileges.current.isRoot
+        let owner = isRoot ? user : FileCredentials(user: geteuid(), group: getegid(), groups: [])
+        func resolved(_ path: String) -> String {
+            (try? user.withCredentials { try PathDescriptor(path).realPath }) ?? path
+        }
+        let places = ReplicaPlaces(
+            visible: mounts.isEmpty ? [] : visible.map(resolved),
+            user: owner,
+            // Only a file server refuses root, and looking up the user may ask a directory server.
+            home: mounts.contains(where: \.tree.mayRefuseRoot) ? owner.flatMap { Self.home(of: $0.user) } : nil
+        ) { path in
+            guard let status = try? user.withCredentials({ FileSystem.status(path) }), status.kind == .folder else {
+                return nil
+            }
+            return ReplicaPlaces.Folder(
+                device: status.device,
+                user: status.user,
+                group: status.group,
+                mode: status.mode
+            )
+        }
+        members = mounts.map { mount in
+            let isFile = (try? mount.tree.entry(.top))?.kind == .file
+            var places = places
+            if isFile { places.visible.removeAll { $0 == mount.source } }
+            let folder = isFile ? FileSystem.parent(of: mount.source) : mount.source
+            return Member(
+                mount: mount,
+                isOnNetwork: mount.tree.isNetwork,
+                stores: places.stores(for: folder, isAgentRoot: isRoot)
+            )
+        }
+    }
+
+    /// For a job that has run on other nodes only and has no checkpoint, the targets that it has not changed there.
+    ///
+    /// Throws ``OtherFolder`` unless each further mount is shared with such a node.
+    package func substitutesAtRestart() throws -> Set<String> {
+        var substitutes: Set<String> = []
+        for member in members {
+            let replica = existingReplica(of: member)
+            if replica?.scope == .everything { continue }
+            if let replica, Self.showsNoChange(replica, of: member.mount) {
+                substitutes.insert(member.mount.target)
+                continue
+            }
+            // Where a file server has no place for a replica, its absence says nothing.
+            guard member.isOnNetwork, replica != nil || !member.stores.contains(where: Self.isUsable) else {
+                throw OtherFolder(source: member.mount.source, isChanged: true)
+            }
+        }
+        return substitutes
+    }
+
+    /// Prepares the journals and their replicas, and returns the mounts that have nothing to roll back.
+    ///
+    /// The `substitutes` are other folders than those that the journals describe. With `fetches`, the journals get what
+    /// other nodes have recorded.
+    package func prepare(images: String?, substitutes: Set<String>, fetches: Bool) throws -> Set<String> {
+        var unchanged: Set<String> = []
+        for member in members {
+            let mount = member.mount
+            let isSubstitute = substitutes.contains(mount.target)
+            try mount.prepare(images: isSubstitute ? nil : images)
+            let node = try NodeToken(of: mount.journals.store)
+            let replicas = [existingReplica(of: member)].compactMap(\.self) + stores(for: member).map(member.replica)
+            let replica = replicas.first { (try? $0.sign(as: node)) != nil }
+            if let replica { try mount.journal.setReplica(replica) }
+            guard fetches else { continue }
+            if !isSubstitute { try mount.journal.fetchFromReplica() }
+            // A local folder may have been substituted in an earlier migration.
+            let mayDiffer =
+                isSubstitute
+                || replica.map { $0.scope == .untilFirstChange && Self.showsNoChange($0, of: mount) } == true
+            if mayDiffer, mount.journal.showsNoChange(isOpen: false) { unchanged.insert(mount.target) }
+        }
+        return unchanged
+    }
+
+    /// The stores for a mount's replica, best first; those on a file server are the likeliest to reach other nodes.
+    private func stores(for member: Member) -> [ReplicaStore] {
+        let onNetwork = members.filter(\.isOnNetwork).flatMap(\.stores)
+        let stores = (member.isOnNetwork ? member.stores : []) + onNetwork + member.stores + members.flatMap(\.stores)
+        var seen: Set<ReplicaStore> = []
+        return stores.filter { seen.insert($0).inserted }
+    }
+
+    private func existingReplica(of member: Member) -> JournalReplica? {
+        stores(for: member).map(member.replica).first(where: \.exists)
+    }
+
+    private static func isUsable(_ store: ReplicaStore) -> Bool {
+        defer { store.removeIfEmpty() }
+        return (try? store.open(creating: true)) != nil
+    }
+
+    private static func showsNoChange(_ replica: JournalReplica, of mount: TrackedMount) -> Bool {
+        let segments = replica.ids.filter { !$0.isRollback }.map { replica.read($0, for: mount.journal) }
+        return segments.first?.attempt != nil
+            && segments.allSatisfy { $0.isClosed && $0.records.allSatisfy(\.isPassive) }
+    }
+
+    private static func home(of user: UInt32) -> String? {
+        unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: 16 << 10) { buffer in
+            var entry = unsafe passwd()
+            var found: UnsafeMutablePointer<passwd>?
+            guard let start = buffer.baseAddress, unsafe getpwuid_r(user, &entry, start, buffer.count, &found) == 0,
+                unsafe found != nil
+            else { return nil }
+            return unsafe String(cString: entry.pw_dir)
+        }
+    }
+}

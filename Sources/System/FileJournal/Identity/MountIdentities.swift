@@ -1,0 +1,172 @@
+internal import FoundationEssentials
+internal import Glibc
+internal import LinuxSystem
+
+/// Identifies a node's state folder, and differs even between machines that were cloned from one image.
+struct NodeToken: Sendable, Codable, Equatable {
+    private let value: UInt64
+
+    init(of store: JournalStore) throws {
+        try FileSystem.createFolder(store.journalsFolder, mode: 0o700)
+        let entry = try OpenFile(store.journalsFolder, MountTree.pathOnly).entry()
+        value = entry.id ^ UInt64(bitPattern: entry.birthTime)
+    }
+
+    var fileName: String { "node-\(String(value, radix: 16))" }
+}
+
+/// A folder of the node that a container has mounted.
+package struct MountedFolder: Sendable {
+    let source: String
+    let target: String
+    let isReadOnly: Bool
+    /// Whether the job has asked for it, whereas a script gets all folders that are open to its user.
+    let isRequested: Bool
+
+    package init(source: String, target: String, isReadOnly: Bool, isRequested: Bool) {
+        self.source = source
+        self.target = TrackedMount.normalized(target)
+        self.isReadOnly = isReadOnly
+        self.isRequested = isRequested
+    }
+}
+
+/// A node has something else at the path of a mount than the job's previous node had.
+package struct OtherFolder: Error, Hashable, CustomStringConvertible {
+    package let source: String
+    /// Whether the job may have changed the folder, so that a copy with the same files would not do.
+    let isChanged: Bool
+
+    package var description: String {
+        isChanged
+            ? "\(source) on this node is not the folder that the job has written on its previous node, so the job needs "
+                + "that node or one that shares the folder"
+            : "\(source) has other files on this node than on the job's previous node"
+    }
+}
+
+/// What a dump records about the job's mounts, so that another node can tell whether it has the same folders.
+///
+/// A folder that the job has changed must be the very same. For any other, a copy is enough.
+package struct MountIdentities: Sendable, Codable {
+    struct Identity: Sendable, Codable {
+        /// The file handle, which is equal on the clients of a file server, but also on clones of a disk.
+        var id: FileID
+        /// The boot and device of a local file system; nil on a file server.
+        var device: String?
+        /// The journal's replica on the same file system, which the dumping node has signed.
+        var replica: JournalReplica?
+        var isChanged = false
+        /// A hash of the name and size of each entry; nil if there are too many, or any copy will do.
+        var entries: Set<UInt64>?
+    }
+
+    private static let entryLimit = 2000
+
+    private var node: NodeToken
+    /// The identities by target.
+    private var mounts: [String: Identity] = [:]
+
+    /// Examines the mounts of a frozen container; without a living tracker, every writable one counts as changed.
+    package init(_ folders: [MountedFolder], user: FileCredentials?, journals: JobJournals, isTracked: Bool) throws {
+        node = try NodeToken(of: journals.store)
+        for folder in folders where folder.isRequested || !folder.isReadOnly {
+            guard let tree = try? Self.open(folder, as: user), var identity = try? Self.identity(of: tree) else {
+                continue
+            }
+            let journal = journals.journal(TrackedMount.key(of: folder.target))
+            identity.replica = journal.replica.flatMap { $0.scope == .everything ? $0 : nil }
+            identity.isChanged = !folder.isReadOnly && !(isTracked && journal.showsNoChange(isOpen: true))
+            if folder.isRequested, !identity.isChanged { identity.entries = Self.entries(of: tree) }
+            mounts[folder.target] = identity
+        }
+    }
+
+    /// Reads the identities from a dump; nil if it has none, or was taken of another job.
+    package init?(images: String, job: String) throws {
+        guard let bytes = try? FileSystem.read(Self.path(images, job), limit: 64 << 20) else { return nil }
+        self = try JSONDecoder().decode(Self.self, from: Data(bytes))
+    }
+
+    /// Stores the identities beside CRIU's images.
+    package func write(to images: String, job: String) throws {
+        try FileSystem.replace(
+            Self.path(images, job),
+            with: String(decoding: JSONEncoder().encode(self), as: UTF8.self)
+        )
+    }
+
+    /// Returns the targets at which this node has another folder that will do, and throws ``OtherFolder`` for the rest.
+    package func substitutes(
+        among folders: [MountedFolder],
+        user: FileCredentials?,
+        journals: JobJournals
+    ) throws -> Set<String> {
+        guard try NodeToken(of: journals.store) != node else { return [] }
+        var substitutes: Set<String> = []
+        for folder in folders {
+            // The restore itself reports a folder that is missing.
+            guard let earlier = mounts[folder.target], let tree = try? Self.open(folder, as: user) else { continue }
+            let current = try Self.identity(of: tree)
+            if current.id == earlier.id, current.device == earlier.device { continue }
+            if hasSignature(in: earlier.replica, beside: folder, user: user) { continue }
+            let isCopy = earlier.entries.map { Self.entries(of: tree)?.isSuperset(of: $0) ?? false }
+            // Of a large folder it is only known that it is large, and so no empty mount point.
+            guard !earlier.isChanged, isCopy ?? (!folder.isRequested || Self.entries(of: tree) == nil) else {
+                throw OtherFolder(source: folder.source, isChanged: earlier.isChanged)
+            }
+            substitutes.insert(folder.target)
+        }
+        return substitutes
+    }
+
+    /// Whether the dumping node's signature can be seen on the folder's file system.
+    private func hasSignature(in replica: JournalReplica?, beside folder: MountedFolder, user: FileCredentials?) -> Bool
+    {
+        // A dump is not trusted to name a user.
+        guard let replica, replica.store.owner == nil || replica.store.owner == user else { return false }
+        let devices = try? user.withCredentials {
+            [folder.source, replica.store.place].map { FileSystem.status($0, followingLinks: true)?.device }
+        }
+        return devices?.first == devices?.last && replica.isSigned(by: node)
+    }
+
+    private static func path(_ images: String, _ job: String) -> String { "\(images)/godwit-mounts.\(job).json" }
+
+    private static func open(_ folder: MountedFolder, as user: FileCredentials?) throws -> MountTree {
+        MountTree(top: try user.withCredentials { try OpenFile(folder.source, MountTree.pathOnly) }, user: user)
+    }
+
+    private static func identity(of tree: MountTree) throws -> Identity {
+        let path = "/proc/self/fd/\(tree.top.descriptor)"
+        return try tree.asUser {
+            let device = "\(Machine.bootID) \(FileSystem.status(path, followingLinks: true)?.device ?? 0)"
+            return Identity(id: try tree.top.entry().id, device: FileSystem.networkType(at: path) == nil ? device : nil)
+        }
+    }
+
+    /// The entries are hashed, because the dump may be sent to an untrusted node that a user owns.
+    private static func entries(of tree: MountTree) -> Set<UInt64>? {
+        func hash(_ name: [UInt8], _ entry: FileEntry) -> UInt64 {
+            stableHash(name + "/\(entry.kind == .file ? entry.size : -1)".utf8)
+        }
+        guard let top = try? tree.entry(.top) else { return nil }
+        guard top.kind == .folder else { return [hash([], top)] }
+        return (try? tree.list(.top, limit: entryLimit)).map { Set($0.map { hash($0.path.name, $0.entry) }) }
+    }
+}
+
+extension JournalFolder {
+    /// Whether the job has at most read the mount; with `isOpen`, a tracker still writes the last segment.
+    ///
+    /// A long segment counts as a change, because the job may be frozen while this is read.
+    func showsNoChange(isOpen: Bool) -> Bool {
+        let ids = ids
+        return !(isOpen && ids.isEmpty)
+            && ids.reversed().allSatisfy { id in
+                let segment = read(id, limit: 4 << 20)
+                return segment.records.allSatisfy(\.isPassive)
+                    && (segment.isClosed || id.isRollback || isOpen && id == ids.last)
+            }
+    }
+}

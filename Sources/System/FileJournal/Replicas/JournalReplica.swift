@@ -1,0 +1,77 @@
+internal import Glibc
+internal import LinuxSystem
+
+/// A second copy of a mount's journal, which the job's next node can read.
+///
+/// Its user may be able to forge it, like an imported checkpoint. That gains nothing, because a rollback has only that
+/// user's rights.
+struct JournalReplica: Sendable, Codable {
+    /// What a replica holds.
+    enum Scope: String, Sendable, Codable {
+        /// Records and saved content, on the mount's own file system.
+        case everything
+        /// Only records, because the store is on another file system.
+        case records
+        /// Records until the job first changes the mount, which is on the node's own disk: the job cannot leave later.
+        case untilFirstChange
+    }
+
+    let store: ReplicaStore
+    /// The job's ID, a dot and the mount's key.
+    let name: String
+    let scope: Scope
+
+    var exists: Bool { (try? open()) != nil }
+
+    var ids: [SegmentID] {
+        let names = ((try? open().list(.top, limit: 100_000)) ?? []).map {
+            String(decoding: $0.path.name, as: UTF8.self)
+        }
+        return Set(names.compactMap(SegmentID.of)).sorted()
+    }
+
+    func open(creating: Bool = false) throws -> MountTree {
+        guard creating else { return try store.open().subtree(folder) }
+        if let existing = try? open() { return existing }
+        // Another node may remove the empty store between the two steps.
+        if (try? store.open(creating: true).createFolder(folder)) == nil {
+            try store.open(creating: true).createFolder(folder)
+        }
+        let created = try open()
+        try created.createFile(Self.path(".gitignore")).append("*\n")
+        return created
+    }
+
+    /// Opens a file for reading; nil if it is missing.
+    func file(_ name: String) -> OpenFile? { try? open().open(Self.path(name)) }
+
+    /// Reads a segment for the node whose own journal is `reader`.
+    func read(_ id: SegmentID, for reader: JournalFolder, limit: Int64 = JournalFolder.recordsLimit) -> Segment {
+        let size = size(id.recordsName)
+        let bytes = (try? file(id.recordsName)?.read(at: 0, count: min(limit, size))) ?? []
+        let isWhole = bytes.count == size && WriteAheadMark(in: file(id.markName))?.vouches(to: reader) == true
+        return Segment(id: id, bytes: bytes, isWrittenAhead: isWhole, dataSize: self.size(id.dataName))
+    }
+
+    func size(_ name: String) -> Int64 { (try? open().entry(Self.path(name)))?.size ?? 0 }
+
+    /// Leaves proof that a node reaches this file system.
+    func sign(as node: NodeToken) throws {
+        let tree = try open(creating: true)
+        if try tree.entry(Self.path(node.fileName)) == nil { _ = try tree.createFile(Self.path(node.fileName)) }
+    }
+
+    func isSigned(by node: NodeToken) -> Bool { file(node.fileName) != nil }
+
+    /// Deletes files if possible; what remains is deleted with the replica.
+    func remove(files names: [String]) {
+        guard let tree = try? open() else { return }
+        for name in names { try? tree.remove(Self.path(name)) }
+    }
+
+    func remove() throws { try store.remove(replica: folder) }
+
+    static func path(_ name: String) -> MountPath { MountPath.top.appending(name.utf8) }
+
+    private var folder: MountPath { Self.path(name) }
+}

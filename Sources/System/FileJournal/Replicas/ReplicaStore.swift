@@ -1,0 +1,71 @@
+package import ClusterModel
+internal import Glibc
+internal import LinuxSystem
+
+/// A hidden folder on a mount's file system, which has a ``JournalReplica`` for each job and mount.
+///
+/// Others may be able to write the folders above it. So it is reached with its owner's rights, never through a symbolic
+/// link, and only if nobody else can enter it.
+package struct ReplicaStore: Sendable, Codable, Hashable {
+    /// The beginning of a store's name; the owner's UID follows.
+    static let namePrefix = ".godwit-journals-"
+    private static let listingLimit = 100_000
+
+    /// The folder that contains the store.
+    let place: String
+    /// The job's Unix user, or nil if the store belongs to the agent.
+    let owner: FileCredentials?
+
+    /// The jobs with a replica that has had no new segment since `time`.
+    package func jobs(idleSince time: Timestamp) -> Set<String> {
+        let replicas = (try? open().list(.top, limit: Self.listingLimit)) ?? []
+        return Set(replicas.filter { $0.entry.version.modified < time.rawValue }.map { Self.job(of: $0.path) })
+    }
+
+    /// Deletes the replicas of a job.
+    package func remove(job: String) throws {
+        guard let store = try? open() else { return }
+        for (path, _) in try store.list(.top, limit: Self.listingLimit) where Self.job(of: path) == job {
+            try remove(replica: path)
+        }
+    }
+
+    /// Deletes a replica, and the store with its last one.
+    func remove(replica: MountPath) throws {
+        do {
+            let store = try open()
+            for (path, _) in try store.list(replica, limit: Self.listingLimit) { try store.remove(path) }
+            try store.remove(replica, isFolder: true)
+        } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP, EACCES, EPERM, EISDIR].contains(error.code) {
+            // Another node has deleted it, or its owner has changed it.
+        }
+        removeIfEmpty()
+    }
+
+    func removeIfEmpty() { try? openPlace().remove(name, isFolder: true) }
+
+    func open(creating: Bool = false) throws -> MountTree {
+        let parent = try openPlace()
+        let isNew = creating && (try? parent.createFolder(name)) != nil
+        let store = try parent.subtree(name)
+        let entry = try store.asUser { try store.top.entry() }
+        guard entry.user == ownerID, entry.mode & 0o077 == 0 else {
+            // A file server that squashes root gives the folder to another user.
+            if isNew { removeIfEmpty() }
+            throw SystemError("open a folder", place, code: EACCES)
+        }
+        return store
+    }
+
+    private var ownerID: UInt32 { owner?.user ?? geteuid() }
+    private var name: MountPath { MountPath.top.appending("\(Self.namePrefix)\(ownerID)".utf8) }
+
+    private func openPlace() throws -> MountTree {
+        MountTree(top: try owner.withCredentials { try OpenFile(place, MountTree.pathOnly | O_DIRECTORY) }, user: owner)
+    }
+
+    /// A replica's name is the job's ID, a dot and the mount's key.
+    private static func job(of replica: MountPath) -> String {
+        String(decoding: replica.name, as: UTF8.self).split(separator: ".").dropLast().joined(separator: ".")
+    }
+}

@@ -1,0 +1,69 @@
+internal import LinuxSystem
+
+/// A file beside a segment, which says that each change of the job has waited for its record.
+///
+/// A segment with this mark is complete even without an end record. The mark is deleted when that stops being true,
+/// which works on a full disk too.
+struct WriteAheadMark {
+    private let boot: String
+    private let writer: UInt64
+    /// Whether records were flushed to a file server, and not only written to this machine's page cache.
+    private let isFlushed: Bool
+
+    /// The mark for a segment of this node's `journal`.
+    init(of journal: JournalFolder, isFlushed: Bool) {
+        boot = Machine.bootID
+        writer = stableHash(journal.path.utf8)
+        self.isFlushed = isFlushed
+    }
+
+    init?(in file: OpenFile?) {
+        let words = String(decoding: (try? file?.read(at: 0, count: 256)) ?? [], as: UTF8.self).split(separator: " ")
+        guard words.count == 3, let writer = UInt64(words[1]), let isFlushed = Bool(String(words[2])) else {
+            return nil
+        }
+        boot = String(words[0])
+        self.writer = writer
+        self.isFlushed = isFlushed
+    }
+
+    func write(to file: OpenFile) throws {
+        try file.append("\(boot) \(writer) \(isFlushed)")
+        if isFlushed { try file.synchronize() }
+    }
+
+    /// Whether the node with the journal `reader` may take a segment without an end for complete.
+    ///
+    /// If that node wrote the segment and has not rebooted, only the tracker has ended, and the job may have run on.
+    func vouches(to reader: JournalFolder) -> Bool {
+        boot == Machine.bootID ? writer != stableHash(reader.path.utf8) : isFlushed
+    }
+}
+
+extension SegmentID {
+    var markName: String { "\(incarnation).\(number).ahead" }
+    var fileNames: [String] { [markName, dataName, recordsName] }
+}
+
+extension Segment {
+    /// Parses a segment, and closes one that was written ahead of the job's changes and has no end.
+    init(id: SegmentID, bytes: [UInt8], isWrittenAhead: Bool, dataSize: Int64) {
+        // The open that waited for an incomplete last line has never proceeded.
+        let end = isWrittenAhead ? bytes.lastIndex(of: UInt8(ascii: "\n")).map { $0 + 1 } ?? 0 : bytes.count
+        self.init(id: id, records: JournalRecord.parse(Array(bytes[..<end])), dataSize: dataSize)
+        if isWrittenAhead, startTime != nil, endTime == nil { records.append(.lost) }
+    }
+
+    /// Whether the segment reaches to the end of its time.
+    var isClosed: Bool { endTime != nil || isLost }
+}
+
+extension JournalRecord {
+    /// Whether the record leaves no doubt that the job has at most read the mount.
+    var isPassive: Bool {
+        switch self {
+        case .begin, .origin, .seen, .resumed, .modified, .listed, .read, .input, .copied, .sampled, .end, .lost: true
+        default: false
+        }
+    }
+}
