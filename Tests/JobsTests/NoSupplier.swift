@@ -32,7 +32,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func datasetMounts(of job: JobID) throws -> [SuppliedMount] { throw UnexpectedCall() }
     func imageLayout(of job: JobID) throws -> String { throw UnexpectedCall() }
     func buildSource(of job: JobID) throws -> (manifest: Manifest, folder: String) { throw UnexpectedCall() }
-    func fetchCommit(of: GitSource, login: String?, into: String, for: JobID) throws -> String {
+    func fetchCommit(of: GitSource, login: String?, into: String, for: JobID) throws -> GitCheckout {
         throw UnexpectedCall()
     }
     func storeDataset(_ folder: String, of key: ContainerKey) throws { throw UnexpectedCall() }

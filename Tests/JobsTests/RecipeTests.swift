@@ -41,6 +41,14 @@ struct RecipeTests {
         }
     }
 
+    @Test func aBuildDoesNotReadIgnoredPaths() async throws {
+        let folder: Folder = [
+            "Dockerfile": "FROM debian\nCOPY . /app", ".dockerignore": "docs", "weights.bin": "", "docs/logo.png": "",
+        ]
+        let found = try await recipe(folder) { $0.isEnvironmentOnly = false }
+        #expect(found.readPaths(among: ["docs/logo.png", "weights.bin", "other"], folder: nil) == ["weights.bin"])
+    }
+
     /// Folders with the files that define their environment; each also gets `train.py`.
     private static let environments: [(Folder, defining: Set<String>)] = [
         ([:], []),

@@ -1,18 +1,18 @@
 import ClusterState
-import Containers
+package import Containers
 package import JobModel
 import LinuxSystem
 import Replication
 
 // Git repositories as the source of a build.
 extension FileService {
-    /// Writes the files of a source to an empty folder, with the rights of the job's owner, and returns their commit.
+    /// Writes the files of a source to an empty folder, with the rights of the job's owner.
     package func fetchCommit(
         of source: GitSource,
         login: String?,
         into folder: String,
         for id: JobID
-    ) async throws -> String {
+    ) async throws -> GitCheckout {
         let job = try await record(id)
         var credentials: [UInt8]?
         if let login { credentials = try await secret(login, of: job) }
@@ -33,11 +33,6 @@ extension FileService {
             }
         }
         try await requireSpace(for: id, keeping: folder)
-        for warning in checkout.warnings {
-            // This kind of warning stays with the job after its end.
-            let outcome = try await replica.propose(.checkpoint(.warnAboutFiles(job: id, text: warning, time: now())))
-            if let refusal = outcome.refusal { throw refusal }
-        }
-        return checkout.commit
+        return checkout
     }
 }

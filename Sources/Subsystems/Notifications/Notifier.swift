@@ -61,7 +61,7 @@ package struct Notifier: Sendable {
 
     private func headline(of job: JobRecord) -> String {
         "Job \(job.specification.name) \(job.state == .cancelled ? "was cancelled" : "has \(job.state.rawValue)")"
-            + (job.fileWarnings == nil ? "" : " with a warning")
+            + (job.fileWarnings == nil || job.isInDoubt ? "" : " with a warning")
     }
 
     private func sendWebhook(_ url: String, about job: JobRecord, key: String) async -> Outcome {

@@ -63,7 +63,9 @@ struct TESJob {
         case "completed": return .complete
         case "cancelled": return .canceled
         case "failed":
-            guard let exitCode, exitCode != 0 else { return .systemError }
+            guard let exitCode, exitCode != 0, reply.job.stateReason.code != "resultInDoubt" else {
+                return .systemError
+            }
             let executor = submittedTask.executors?.prefix(max(1, reply.steps.count)).last
             guard executor?.ignoreError == true else { return .executorError }
             // A step's ignored error does not fail its job, so something else has.

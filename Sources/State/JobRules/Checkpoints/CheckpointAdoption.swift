@@ -96,15 +96,17 @@ extension JobChange {
         if !record.state.mayHaveContainer { record.incarnation = max(record.incarnation, newest.incarnation) }
         emit(.reported(.checkpointed, "Checkpoint \(newest.generation) was adopted by \(user)."))
         let hasRunSince = record.state.mayHaveContainer || record.firstStarted ?? .epoch > newest.taken
+        var doubts: [Doubt] = []
         if hasRunSince, record.specification.writesMountedFiles {
-            try warnAboutFiles(
-                "It ran again before checkpoint \(newest.generation) was adopted. Check its mounted files."
-            )
+            let message = "It ran again before checkpoint \(newest.generation) was adopted. Check its mounted files"
+            doubts.append(Doubt(.files, message))
         }
         if !record.specification.datasetReferences.isEmpty, record.datasets?.firstUse ?? time > newest.taken {
-            try warnAboutFiles("Checkpoint \(newest.generation) may have read other versions of its datasets.")
+            doubts.append(Doubt(.input, "Checkpoint \(newest.generation) may have read other versions of its datasets"))
         }
+        for doubt in doubts where !has(.resultDoubts) { try warnAboutFiles(doubt.text) }
         try requestRestore(newest.generation, by: user)
+        for doubt in doubts where has(.resultDoubts) { try recordDoubt(doubt) }
     }
 
     /// Merges the copies into one entry for each generation that the catalog lacks, in ascending order.

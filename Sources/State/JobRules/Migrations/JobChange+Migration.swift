@@ -278,8 +278,9 @@ extension JobRecord {
         return totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
     }
 
-    /// The machine-readable form of the message of a running or mirrored job; nil for other jobs.
+    /// The machine-readable form of the message of a job that runs, is mirrored or has failed in doubt; otherwise nil.
     package var stateReason: Reason? {
+        if state == .failed, doubts?.end != nil { return Reason(.resultInDoubt, node: node) }
         if let mirror, state.mayHaveContainer { return mirror.asReason }
         if state == .running, memoryShortage != nil { return Reason(.insufficientMemory, node: node) }
         return state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil

@@ -60,7 +60,7 @@ extension ContentService {
             }
             defer { requestReconcile() }
             let isNewDamage = try await store.withLock(entry) { try await markIfDamaged(version) }
-            if isNewDamage { try await warnReaders(of: version) }
+            if isNewDamage { try await doubtReaders(of: version) }
         } catch {
             if Task.isCancelled { return }
             let reason = (error as? SystemError)?.reason ?? "\(error)"
@@ -108,12 +108,15 @@ extension ContentService {
         }
     }
 
-    private func warnReaders(of version: DatasetVersion) async throws {
+    private func doubtReaders(of version: DatasetVersion) async throws {
         let state = await replica.state
-        let text = "The copy of dataset \(version.id) on node \(node) was damaged while the job could read it."
+        let doubt = Doubt(
+            .input,
+            "The copy of dataset \(version.id) on node \(node) was damaged while it could read it"
+        )
         for job in state.activeJobs(on: node)
         where job.state.mayHaveContainer && job.datasets?.inputs.contains(version.id) == true {
-            _ = try await replica.propose(.checkpoint(.warnAboutFiles(job: job.id, text: text, time: now())))
+            _ = try await replica.propose(state.command(reporting: doubt, of: job.id, at: now()))
         }
     }
 }

@@ -20,14 +20,14 @@ struct BuildHook: JobHook {
             of: record.submitter,
             keepsLayers: context.newestState.hasOwnSource(record)
         )
-        var commit: String?
+        var checkout: GitCheckout?
         let source: (manifest: Manifest, folder: String)
         switch build.source {
         case .dataset: source = try await host.datasets.buildSource(of: record.id)
         case .git(let repository):
             let folder = lease.scratch + "/source"
             try FileSystem.createFolder(folder)
-            commit = try await host.supplier.fetchCommit(
+            checkout = try await host.supplier.fetchCommit(
                 of: repository,
                 login: build.login,
                 into: folder,
@@ -41,6 +41,15 @@ struct BuildHook: JobHook {
             of: source,
             isConfidential: record.specification.allowedSites != nil
         )
+        let incomplete = recipe.readPaths(among: checkout?.incompletePaths ?? [], folder: build.options.folder)
+        if !incomplete.isEmpty {
+            let message =
+                "Submodules and files of Git LFS are not fetched. Build from a local clone, or list in .dockerignore "
+                + "what the image does not need"
+            guard await context.reportDoubt(Doubt(.input, message, paths: incomplete)) else {
+                throw CancellationError()
+            }
+        }
         if record.specification.allowedSites == nil {
             for warning in recipe.warnings.prefix(10) { await context.recordEvent(JobEvent(.warned, warning)) }
         }
@@ -52,7 +61,12 @@ struct BuildHook: JobHook {
                 await context.report([.dataset(.reportImage(job: record.id, digest: pulled.digest))])
             }
         }
-        let script = BuildScript(recipe: recipe, options: build.options, job: plan.specification, commit: commit)
+        let script = BuildScript(
+            recipe: recipe,
+            options: build.options,
+            job: plan.specification,
+            commit: checkout?.commit
+        )
         plan.buildMounts.append(try Self.mount(lease.layers, at: BuildScript.cacheFolder, isReadOnly: false))
         // A limit needs the exact size. The last measurement is enough to find who fills the disk.
         let measured = record.specification.container.disk == nil ? nil : await DiskUse.bytes(of: [lease.layers])

@@ -10,8 +10,13 @@ package protocol JobSupplier: Sendable {
     func imageAccess(of job: JobID, forBase reference: String) async -> ImageAccess
     /// The credentials and rules for fetching the image of an init container or a sidecar.
     func imageAccess(of job: JobID, forExtra image: JobSpecification.ImageSource) async -> ImageAccess
-    /// Writes the files of a source to an empty folder, with the rights of the job's owner, and returns their commit.
-    func fetchCommit(of source: GitSource, login: String?, into folder: String, for job: JobID) async throws -> String
+    /// Writes the files of a source to an empty folder, with the rights of the job's owner.
+    func fetchCommit(
+        of source: GitSource,
+        login: String?,
+        into folder: String,
+        for job: JobID
+    ) async throws -> GitCheckout
     /// The input files of a new container, and `environment` with the container's secrets added.
     ///
     /// `container` names an init container or a sidecar; nil is the main container.

@@ -3,7 +3,9 @@ import ClusterState
 import Copies
 import JobModel
 import Logging
+import Replication
 import ResourceSamples
+import Transport
 
 /// The source's side of a live migration: runs a ``MigrationSourceShell``, and proposes its commands.
 @NodeActor struct OutgoingMigration: RunnerComponent {
@@ -168,7 +170,7 @@ import ResourceSamples
         guard let folders = host.retainedFolders(key) else { return false }
         if await newestState.job(job)?.migration?.releasesLocks != true {
             do {
-                await warn(aboutLockFiles: try await host.requireReleasableLocks(of: key, folders))
+                try await review(lockFiles: try await host.requireReleasableLocks(of: key, folders))
             } catch {
                 // Failing is safe: the destination has not restored the job, since it still waits for the end of the
                 // dump.
@@ -185,12 +187,24 @@ import ResourceSamples
         return true
     }
 
-    private func warn(aboutLockFiles paths: Set<String>) async {
-        guard !paths.isEmpty else { return }
-        await runner.warnAboutFiles(
-            "A migration released its locks for a moment. If programs on other machines use these lock files too, "
-                + "check the data that they guard: \(Doubt.list(paths.sorted()))."
-        )
+    /// Throws if another job could take these locks unnoticed while a migration releases them.
+    ///
+    /// A job that must leave a draining node migrates anyway, and its result is then in doubt.
+    private func review(lockFiles: Set<String>) async throws {
+        guard !lockFiles.isEmpty else { return }
+        let paths = lockFiles.sorted()
+        let others = try? await controller.replica.answer(OtherWritersQuery(job: job, since: now()), for: node)
+        if others == [] {
+            return await runner.warnAboutFiles(
+                "A migration released its locks for a moment. If programs outside Godwit use these lock files too, "
+                    + "check the data that they guard: \(Doubt.list(paths))."
+            )
+        }
+        guard await newestState.node(node)?.isDraining == true else {
+            throw RPCFailure(.conflict, "another job could take its locks meanwhile: \(Doubt.list(paths))")
+        }
+        let message = "A migration released locks that another job could take meanwhile"
+        await runner.reportDoubt(Doubt(.locks, message, paths: paths))
     }
 
     /// Keeps the dump of an ended migration if the rollback to this node needs it, and returns whether it did.

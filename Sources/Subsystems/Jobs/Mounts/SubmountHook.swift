@@ -31,7 +31,7 @@ struct SubmountHook: JobHook {
     private static let automounterNote =
         "It cannot trigger the automounter, so its command or environment must mention the paths that it needs below "
     private static let unreachableWarning =
-        "A file system looks empty in the job, because root cannot reach its mount point. Mount it at another target: "
+        "A file system looks empty in the job, because root cannot reach its mount point. Mount it at another target"
     private static let failedAutomountWarning =
         "The job mentions a path that the automounter did not mount. Check the name and the file server of "
     private static let failureWarning =
@@ -77,8 +77,14 @@ struct SubmountHook: JobHook {
         if !findings.automounters.isEmpty, record.arrayID == nil {
             await context.recordEvent(JobEvent(.warned, Self.automounterNote + Self.list(findings.automounters)))
         }
-        await warn(Self.unreachableWarning, findings.unreachable, in: context)
         await warn(Self.failedAutomountWarning, findings.failedAutomounts, in: context)
+        // A program takes an empty folder for one without input. A job on the node's files gets every file system of
+        // the node, so only those that it mentions can be its input.
+        let inputs = job.runsOnNodeFiles ? findings.unreachableMentioned : findings.unreachable
+        await warn(Self.unreachableWarning + ": ", findings.unreachable.filter { !inputs.contains($0) }, in: context)
+        guard !inputs.isEmpty else { return }
+        let doubt = Doubt(.input, Self.unreachableWarning, paths: inputs)
+        guard await context.reportDoubt(doubt) else { throw CancellationError() }
     }
 
     func exited(

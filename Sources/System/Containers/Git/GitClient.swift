@@ -6,8 +6,8 @@ import LinuxSystem
 package struct GitCheckout: Sendable {
     /// The commit's full ID.
     package let commit: String
-    /// Sentences about content that is missing: submodules, and files of Git LFS.
-    package let warnings: [String]
+    /// The paths whose content is missing: submodules, and files of Git LFS.
+    package let incompletePaths: [String]
 }
 
 /// Lists and fetches a user's repository with the node's `git`, and with no more access than that user has.
@@ -62,9 +62,9 @@ package struct GitClient: Sendable {
         try await git.run(["checkout-index", "--all", "--prefix=files/"])
         let files = "\(scratch)/files"
         guard FileSystem.exists(files) else { throw GitError("commit \(commit.prefix(12)) has no files") }
-        let warnings = Self.warnings(about: entries, in: files)
+        let incomplete = Self.incompletePaths(among: entries, in: files)
         try FileSystem.move(files, to: folder, durably: false)
-        return GitCheckout(commit: commit, warnings: warnings)
+        return GitCheckout(commit: commit, incompletePaths: incomplete)
     }
 
     private func program(for source: GitSource, in folder: String?, sizeLimit: Int64) -> GitProgram {
@@ -123,20 +123,12 @@ package struct GitClient: Sendable {
         return commit
     }
 
-    private static func warnings(about entries: [GitProgram.Entry], in folder: String) -> [String] {
-        func names(_ entries: [GitProgram.Entry]) -> String {
-            entries.prefix(3).map { quoted($0.path) }.joined(separator: ", ")
-                + (entries.count > 3 ? " and \(entries.count - 3) more" : "")
-        }
-        let submodules = entries.filter { $0.mode == "160000" }
-        let pointers = entries.filter { entry in
-            entry.mode.hasPrefix("100") && (100..<1024).contains(entry.size)
-                && (try? FileSystem.read("\(folder)/\(entry.path)"))?.starts(with: lfsHeader) == true
-        }
-        let remedy = "If the build needs them, build from a local clone, or download them in the Dockerfile."
-        return
-            (submodules.isEmpty ? [] : ["Submodules are not fetched, and stay empty: \(names(submodules)). \(remedy)"])
-            + (pointers.isEmpty ? [] : ["Files of Git LFS hold only their pointers: \(names(pointers)). \(remedy)"])
+    private static func incompletePaths(among entries: [GitProgram.Entry], in folder: String) -> [String] {
+        entries.filter { entry in
+            entry.mode == "160000"
+                || entry.mode.hasPrefix("100") && (100..<1024).contains(entry.size)
+                    && (try? FileSystem.read("\(folder)/\(entry.path)"))?.starts(with: lfsHeader) == true
+        }.map(\.path)
     }
 }
 

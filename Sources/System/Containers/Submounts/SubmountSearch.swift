@@ -15,6 +15,8 @@ package struct SubmountSearch: Sendable {
         package var unresponsive: [String] = []
         /// The mount points that look empty, because runc cannot reach them as root.
         package var unreachable: [String] = []
+        /// Those of them below which the job mentions a path.
+        package var unreachableMentioned: [String] = []
         /// The automounters' folders, of which the container gets only some entries.
         package var automounters: [String] = []
         /// The entries that the job mentions, and that an automounter has failed to mount.
@@ -241,6 +243,9 @@ package struct SubmountSearch: Sendable {
             var mount: JobSpecification.Mount? = MountPlaceholder.mount(at: target)
             if !isAutomounted, try !isReachable(point, from: enclosing, &findings) {
                 mount = nil
+                if findings.unreachable.last == point.text, wanted.contains(where: point.contains) {
+                    findings.unreachableMentioned.append(point.text)
+                }
             } else if isHung {
                 if isAutomounted { mount = nil } else { findings.unresponsive.append(point.text) }
             } else if !table.hasAutomounter(at: point.text) {

@@ -133,7 +133,7 @@ def scrub(cluster: Cluster) -> None:
     ada.await_log(job := ada.submit("exposed", "single", HOLD, constraints=there))
     stored(cluster, f"single/*/tree/{MARKER}")[0].write_text(MARKER.upper())
     eventually("the report", lambda: "are damaged" in status(cluster))
-    eventually("the warning", lambda: "was damaged" in str(ada.ask(f"job show {job}")["job"].get("warnings")))
+    eventually("the doubt", lambda: "was damaged" in str(ada.ask(f"job show {job}")["job"].get("warnings")))
     ada.await_state(ada.submit("spared", "single", constraints=there), "failed", "damaged")
     ada.upload("update single")
     ada.await_log(ada.submit("served", "single", constraints=there))

@@ -61,7 +61,7 @@ def addresses(cluster: Cluster) -> None:
 
 
 def contents(cluster: Cluster) -> None:
-    """Submodules and LFS pointers get a warning, and a small repository that expands beyond the limits is refused."""
+    """Submodules and LFS pointers fail a build unless they are ignored, and so does a repository that expands hugely."""
     server = GitServer(cluster, "contents")
     repository = Repository(server, "app")
     pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{'0' * 64}\nsize 12345\n"
@@ -73,8 +73,12 @@ def contents(cluster: Cluster) -> None:
         entry = "040000 tree " + repository.git("mktree", text="".join(f"{entry}\t{n}\n" for n in range(10)))
     repository.git("branch", "large", repository.git("commit-tree", "-m", "Large", entry.split()[2]))
     with server.running():
-        said = build(cluster, "partial", repository.url)
-        expect("stay empty: 'theme'" in said and "pointers: 'weights.bin'" in said, said)
+        said = build(cluster, "partial", repository.url, succeeds=False)
+        expect("is in doubt" in said and "theme, weights.bin" in said, said)
+        (repository.folder / ".dockerignore").write_text("theme\nweights.bin\n")
+        repository.git("add", ".dockerignore")
+        repository.git("commit", "--message", "Ignore them")
+        build(cluster, "ignoring", repository.url)
         said = build(cluster, "large", f"{repository.url}#large", succeeds=False)
         expect("is larger than" in said, said)
 
