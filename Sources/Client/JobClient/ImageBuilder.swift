@@ -124,6 +124,7 @@ final class ImageBuilder {
         job.dataset = plan.output.rawValue
         var part = submission
         part.conversion = Conversion()
+        part.isFollowed = false
         part.source.name = "the build job"
         part.source.content = Data(
             build.jobText(named: job.name, from: origin, key: plan.key, output: plan.output).utf8

@@ -33,6 +33,9 @@ package struct Submission {
     /// What the front end shows of builds, and whether it can wait for them.
     package var builds = BuildFrontEnd()
 
+    /// Whether the front end is going to print the job's output, and must get every byte of it.
+    package var isFollowed = false
+
     var source: WireDocument
     let submitter: SubmitterContext
     let now: () -> Double
@@ -68,6 +71,7 @@ package struct Submission {
         request.allowInfeasible = allowInfeasible
         request.refuseMissing = true
         request.tokenHash = tokenHash
+        request.isFollowed = isFollowed
         request.idempotencyKey =
             idempotencyKey
             ?? (0..<2).map { _ in String(UInt64.random(in: .min ... .max), radix: 16) }.joined(separator: "-")

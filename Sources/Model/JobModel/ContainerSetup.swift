@@ -73,6 +73,8 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     package var sharedFolders: [VolumeMount]?
     var instanceVolumes: [VolumeMount]?
     var volumes: [VolumeMount]?
+    /// Stored since state format 12.
+    var isFollowed: Bool?
 
     package init() {}
 
@@ -99,6 +101,16 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
             && text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy {
                 isDNSLabel(String($0.lowercased().map { $0 == "_" ? "-" : $0 }))
             }
+    }
+}
+
+extension JobSpecification {
+    /// Whether the submitting client prints the job's output, and must get every byte of it.
+    ///
+    /// The request sets this, not the job file.
+    package var isFollowed: Bool {
+        get { givenContainer?.isFollowed == true }
+        set { if newValue != isFollowed { container.isFollowed = newValue ? true : nil } }
     }
 }
 

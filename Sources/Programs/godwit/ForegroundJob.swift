@@ -33,13 +33,14 @@ struct ForegroundJob {
         let building = Task(name: "run.build") { try await followBuild(in: context) }
         async let interruption = cancel(reply, at: interruptions, thenStopping: building, in: context)
         let endedJob: WireJobShowReply
+        let outputProblem: String?
         do {
             let buildFailure = try await building.value
             if let buildFailure {
                 buildFailure.report(in: context)
                 return buildFailure.status
             }
-            endedJob = try await attach(to: reply, in: context)
+            (endedJob, outputProblem) = try await attach(to: reply, in: context)
         } catch is OutputClosed where project == nil {
             // The output pipe was closed, so stop the job, as SIGPIPE would stop a local program.
             try await cancel(reply.id, in: context)
@@ -61,6 +62,12 @@ struct ForegroundJob {
             // The program's own status matters more.
             failure.report(in: context)
         }
+        if let outputProblem, JobFollower.failure(of: endedJob.job) == nil {
+            throw CommandFailure(
+                .failure,
+                "job \(reply.name) has completed, but \(outputProblem); run it again, or let it write to a file"
+            )
+        }
         return try Self.status(of: endedJob)
     }
 
@@ -76,8 +83,11 @@ struct ForegroundJob {
         }
     }
 
-    /// Prints the job's output until it has ended.
-    private func attach(to job: WireJobSubmitReply, in context: CommandContext) async throws -> WireJobShowReply {
+    /// Prints the job's output until it has ended, and returns the job and what is wrong with that output.
+    private func attach(
+        to job: WireJobSubmitReply,
+        in context: CommandContext
+    ) async throws -> (WireJobShowReply, String?) {
         let follower = JobFollower(options: options)
         if job.node.isEmpty, build == nil, !job.waitsFor.isEmpty {
             let reason = context.calendar.localized(oneLine(job.waitsFor))
@@ -87,18 +97,17 @@ struct ForegroundJob {
             // The scheduler may only need a moment to place the job.
             try await BuildFollower(options: options, context: context).waitForStart(job.id, job.name)
         }
+        var outputProblem: String?
         if isInteractive {
             try await runSession(job.id, in: context)
         } else {
-            try await LogReader(request: .with { $0.follow = true }, options: options, isJobKnown: true).print(
-                job.id,
-                in: context
-            )
+            outputProblem = try await ForegroundOutput(job: job.id, options: options).print(in: context)
         }
         _ = try await follower.wait(for: job.id, in: context) { $0.hasEnded }
-        return try await options.withConnection(in: context) {
+        let endedJob = try await options.withConnection(in: context) {
             try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id })
         }
+        return (endedJob, outputProblem)
     }
 
     /// Starts the job's program attached to the user's input and terminal; the job ends when the program exits.

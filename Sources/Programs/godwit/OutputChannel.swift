@@ -14,12 +14,12 @@ final class OutputChannel: Sendable {
     /// It is nil for pipes and files, whose lines are never shortened.
     let width: Int?
     let height: Int?
-    private let writeBytes: @Sendable ([UInt8]) -> Bool
+    private let writeBytes: @Sendable ([UInt8]) throws -> Bool
     /// The bytes of an incomplete UTF-8 character at the end of the last write.
     private let partialCharacter = Mutex<[UInt8]>([])
 
-    /// `writeBytes` must write all bytes, and return false if the output is closed.
-    init(isTerminal: Bool, width: Int?, height: Int?, writeBytes: @escaping @Sendable ([UInt8]) -> Bool) {
+    /// `writeBytes` must write all bytes, and return false if the output is closed; other errors are thrown.
+    init(isTerminal: Bool, width: Int?, height: Int?, writeBytes: @escaping @Sendable ([UInt8]) throws -> Bool) {
         self.isTerminal = isTerminal
         self.width = width
         self.height = height
@@ -55,7 +55,7 @@ final class OutputChannel: Sendable {
     }
 
     private func writeOrThrow(_ bytes: [UInt8]) throws {
-        if !bytes.isEmpty, !writeBytes(bytes) { throw OutputClosed() }
+        if !bytes.isEmpty, try !writeBytes(bytes) { throw OutputClosed() }
     }
 
     /// Counts the bytes of an incomplete UTF-8 character at the end.
@@ -81,7 +81,11 @@ final class OutputChannel: Sendable {
             isTerminal: isTerminal,
             width: isTerminal ? (size.ws_col > 0 ? Int(size.ws_col) : 80) : nil,
             height: isTerminal ? (size.ws_row > 0 ? Int(size.ws_row) : 24) : nil,
-            writeBytes: { File.write($0, to: descriptor) == nil }
+            writeBytes: { bytes in
+                guard let code = File.write(bytes, to: descriptor) else { return true }
+                if [EPIPE, ECONNRESET, EBADF].contains(code) || isTerminal { return false }
+                throw CommandFailure(.failure, "cannot write the output: \(unsafe String(cString: strerror(code)))")
+            }
         )
     }
 }

@@ -40,6 +40,7 @@ extension ContainerRuntime {
         lines.append("log-file-bytes \(configuration.logFileLimit.rawValue)")
         let recordsStreams = folder.streams.exists
         if recordsStreams { lines.append("stream-bytes \(streamLimit.rawValue)") }
+        if FollowedOutput(logs: folder.logs).exists { lines.append("followed yes") }
         let factor = keepsMoreLogs && !recordsStreams ? Self.storedOutputFactor : 1
         lines.append("log-file-count \(configuration.logFileCount * factor)")
         if let events = cgroup.flatMap(memoryEvents) { lines.append("memory-events \(events)") }

@@ -127,7 +127,7 @@ struct ContainerStart {
         )
         try main?.copyNameFiles(to: folder)
         try await UserDatabase.write(for: specification, in: folder)
-        try await runtime.prepareStreams(request.earlierOutput, in: folder)
+        try await runtime.prepareStreams(request.earlierOutput, request.followedOutput, in: folder)
         if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
         let layer = LayerWriter(folder: folder, image: request.image.rootFolder, specification: specification)
         if request.checkpoint == nil { try await layer.put(driverLinks) }

@@ -7,25 +7,49 @@ package struct LogLine: Sendable, Equatable {
     /// The stream to which a line was written.
     package enum Stream: String, Sendable, Codable { case standardOutput = "stdout", standardError = "stderr" }
 
+    /// How much a job has written to a stream since its first start; see ``FollowedOutput``.
+    package struct Mark: Sendable, Equatable {
+        package var offset: UInt64
+        /// The CRC-32 of those bytes.
+        package var checksum: UInt32
+        /// Whether the container writes no more.
+        package var isEnd: Bool
+    }
+
     package var writtenAt: Timestamp
     package var stream: Stream
     /// Whether the line was split, and the next line of the same stream continues it.
     package var isPartial: Bool
     /// The raw bytes, without the newline.
     package var bytes: [UInt8]
+    /// Whether the line is not the job's, but says that lines are missing.
+    package var isGap = false
+    /// Set if the line is empty and only states its stream's position.
+    package var mark: Mark?
 
     /// The line as text; invalid UTF-8 becomes U+FFFD.
     package var text: String { String(decoding: bytes, as: UTF8.self) }
 
-    /// Reads `<unix ns> <stdout|stderr> <F|P> text`; nil for anything else.
+    /// Reads `<unix ns> <stdout|stderr> <F|P|G> text`, or a mark with `<AT|END> offset checksum`.
     init?(parsing line: ArraySlice<UInt8>) {
         let parts = line.split(separator: UInt8(ascii: " "), maxSplits: 3, omittingEmptySubsequences: false)
         guard parts.count == 4, let moment = Int64(String(decoding: parts[0], as: UTF8.self)),
-            let stream = Stream(rawValue: String(decoding: parts[1], as: UTF8.self)), parts[2].count == 1
+            let stream = Stream(rawValue: String(decoding: parts[1], as: UTF8.self))
         else { return nil }
         writtenAt = Timestamp(rawValue: moment)
         self.stream = stream
+        guard parts[2].count == 1 else {
+            let numbers = String(decoding: parts[3], as: UTF8.self).split(separator: " ")
+            guard numbers.count == 2, let offset = UInt64(numbers[0]), let checksum = UInt32(numbers[1]) else {
+                return nil
+            }
+            mark = Mark(offset: offset, checksum: checksum, isEnd: parts[2].elementsEqual("END".utf8))
+            isPartial = true
+            bytes = []
+            return
+        }
         isPartial = parts[2].first == UInt8(ascii: "P")
+        isGap = parts[2].first == UInt8(ascii: "G")
         bytes = Array(parts[3])
     }
 }
@@ -128,12 +152,13 @@ package struct LogReader: Sendable {
     /// Reads one chunk of lines and advances `position`; empty if there is nothing new.
     ///
     /// If rotation has deleted unread files, it returns a line that reports the gap.
-    package func next(_ position: inout LogPosition) -> [LogLine] {
+    package func next(_ position: inout LogPosition, withMarks: Bool = false) -> [LogLine] {
         while true {
             if let chunk = read(at: position) {
-                let parsed = Self.lines(in: chunk)
+                let parsed = Self.lines(in: chunk, withMarks: withMarks)
                 if parsed.consumed > 0 {
                     position.offset += Int64(parsed.consumed)
+                    if parsed.lines.isEmpty { continue }
                     return parsed.lines
                 }
             }
@@ -170,7 +195,7 @@ package struct LogReader: Sendable {
 
     private static func gap(at time: Timestamp) -> LogLine {
         let text =
-            "\(time.rawValue) stderr F godwit: older lines are missing here: the log was rotated before they were read"
+            "\(time.rawValue) stderr G godwit: older lines are missing here: the log was rotated before they were read"
         guard let line = LogLine(parsing: Array(text.utf8)[...]) else {
             preconditionFailure("a log line of our own is malformed: \(text)")
         }
@@ -178,11 +203,11 @@ package struct LogReader: Sendable {
     }
 
     /// Parses the complete lines of a chunk, and returns how many bytes they take.
-    private static func lines(in chunk: [UInt8]) -> (lines: [LogLine], consumed: Int) {
+    private static func lines(in chunk: [UInt8], withMarks: Bool = false) -> (lines: [LogLine], consumed: Int) {
         var lines: [LogLine] = []
         var start = 0
         while let end = chunk[start...].firstIndex(of: UInt8(ascii: "\n")) {
-            if let line = LogLine(parsing: chunk[start..<end]) { lines.append(line) }
+            if let line = LogLine(parsing: chunk[start..<end]), withMarks || line.mark == nil { lines.append(line) }
             start = end + 1
         }
         return (lines, start)

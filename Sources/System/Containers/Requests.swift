@@ -69,6 +69,8 @@ package struct StartRequest: Sendable {
     package var keepsMoreLogs = false
     /// The initial content of the ``RecordedStreams``; nil disables recording.
     package var earlierOutput: EarlierOutput?
+    /// Set if a client must get every byte of the output.
+    package var followedOutput: FollowedOutput.Start?
     /// The memory limit; nil means unlimited.
     package var memoryLimit: ByteCount?
     /// The initial size of the container's ``MemoryReservation``, if it has a reservation.
@@ -226,6 +228,8 @@ package struct RestoreRequest: Sendable {
     package var keepsMoreLogs = false
     /// The initial content of the ``RecordedStreams``; nil disables recording.
     package var earlierOutput: EarlierOutput?
+    /// Set if a client must get every byte of the output.
+    package var followedOutput: FollowedOutput.Start?
 
     package init(id: ContainerID, image: PreparedImage, folder: String) {
         self.id = id

@@ -50,7 +50,9 @@ extension Endpoint {
         }
         let project = try Project(request)
         let file = try await JobFileUpload(.with { $0.utcOffsetMinutes = request.utcOffsetMinutes }, call)
-        let reply = try await file.submission.run(
+        var submission = file.submission
+        submission.isFollowed = request.isFollowed
+        let reply = try await submission.run(
             project,
             version: Int(request.version),
             allowInfeasible: request.allowInfeasible,

@@ -7,7 +7,6 @@ import FoundationEssentials
 import LinuxSystem
 import Methods
 import SwiftProtobuf
-import Synchronization
 
 /// `godwit job logs`.
 struct JobLogs: GodwitCommand {
@@ -64,12 +63,10 @@ struct JobLogs: GodwitCommand {
     }
 }
 
-/// Prints a job's output, for `job logs` and `run`.
+/// Prints a job's output, for `job logs` and builds.
 struct LogReader {
     /// The most bytes of an incomplete line that are buffered when several jobs share the output.
     private static let lineLimitBytes = 64 << 10
-    /// Prevents the writes of several jobs from interleaving.
-    private static let writeLock = Mutex(())
 
     var request: WireJobLogsRequest
     var options: ClusterOptions
@@ -88,16 +85,14 @@ struct LogReader {
     func print(_ job: String, in context: CommandContext) async throws {
         var request = request
         request.job.nameOrID = job
-        let style = options.outputOptions.presentation(on: context.output, in: context)
-        // Whether each stream is in the middle of a line.
-        var isMidLine = (output: false, error: false)
+        var printer = LogPrinter(reader: self, job: job, context: context)
         var cursors = LogCursors()
         var attempts = 0
         var wasConnected = isJobKnown
         var hadEnded = false
         var partialLines: [Int: WireLogLine] = [:]
         defer {
-            try? show(partialLines.keys.sorted().compactMap { partialLines[$0] }, of: job, &isMidLine, style, context)
+            try? printer.show(partialLines.keys.sorted().compactMap { partialLines[$0] })
         }
         while true {
             do {
@@ -112,7 +107,7 @@ struct LogReader {
                             context.diagnostics.write("godwit: lines are missing here: the log was rotated meanwhile\n")
                         }
                         let selectedLines = lines.filter { $0.timeUnixSeconds >= since }
-                        try show(joinPartialLines(selectedLines, &partialLines), of: job, &isMidLine, style, context)
+                        try printer.show(joinPartialLines(selectedLines, &partialLines))
                     }
                 }
                 return
@@ -165,51 +160,5 @@ struct LogReader {
         let finalRequest = request
         let reply = try? await options.withConnection(in: context) { try await $0.call(.jobShow, finalRequest) }
         return reply?.job.hasEnded ?? false
-    }
-
-    private func show(
-        _ lines: [WireLogLine],
-        of job: String,
-        _ isMidLine: inout (output: Bool, error: Bool),
-        _ style: Presentation,
-        _ context: CommandContext
-    ) throws {
-        if options.outputOptions.output == .json {
-            let start = nameWidth == nil ? "{" : "{\"job\":\(try Google_Protobuf_StringValue(job).jsonString()),"
-            for line in lines {
-                let text = start + (try jsonText(line, isIndented: false)).dropFirst()
-                try Self.writeLock.withLock { _ in try context.output.send(text) }
-            }
-            return
-        }
-        let name = printable(job)
-        let prefix = nameWidth.map { name + String(repeating: " ", count: $0 - name.count) + " | " } ?? ""
-        // Consecutive lines of one stream are combined into one write.
-        var pending: [UInt8] = []
-        var isError = false
-        func flush() throws {
-            try Self.writeLock.withLock { [pending, isError] _ in
-                if isError {
-                    try? context.diagnostics.send(pending)
-                } else {
-                    try context.output.send(pending)
-                }
-            }
-            pending = []
-        }
-        for line in lines {
-            if line.isStderr != isError {
-                if !pending.isEmpty { try flush() }
-                isError = line.isStderr
-            }
-            let continues = isError ? isMidLine.error : isMidLine.output
-            pending += prefix.utf8
-            if labelsMembers, line.hasMember { pending += "[\(line.member)] ".utf8 }
-            if showsTimes, !continues { pending += Array("\(style.absoluteTime(line.timeUnixSeconds)) ".utf8) }
-            pending += line.text
-            if !line.isPartial { pending.append(0x0A) }
-            if isError { isMidLine.error = line.isPartial } else { isMidLine.output = line.isPartial }
-        }
-        if !pending.isEmpty { try flush() }
     }
 }

@@ -132,13 +132,18 @@ struct RunCommand: GodwitCommand {
             in: context
         )
         return try await CommandFailure.ofGeneratedDocument(options: options, in: context) {
+            func submission(in context: CommandContext) -> Submission {
+                var submission = options.submission(of: source, in: context)
+                submission.isFollowed = !detach && !isInteractive
+                return submission
+            }
             guard let projectRun else {
                 var reply = WireProjectRunReply()
-                reply.job = try await options.submission(of: source, in: context).submit(willSubmit: prepare)
+                reply.job = try await submission(in: context).submit(willSubmit: prepare)
                 return reply
             }
             return try await context.reusingConnection { context in
-                try await projectRun.submit(options.submission(of: source, in: context), willSubmit: prepare)
+                try await projectRun.submit(submission(in: context), willSubmit: prepare)
             }
         }
     }

@@ -128,7 +128,7 @@ extension SlurmClient {
         if isAttached { script.call.streams = .attached }
         let job = ForegroundJob(options: try ClusterOptions.parse([]), interactive: isAttached, tty: hasTerminal)
         let (interruptions, receiver) = AsyncStream<ExitStatus>.makeStream()
-        let reply = try await submit(script) { context.divertInterrupt(receiver) }
+        let reply = try await submit(script, isFollowed: !isAttached) { context.divertInterrupt(receiver) }
         do { return try await job.follow(reply, until: (interruptions, receiver), in: context) } catch let failure
             as CommandFailure
         {
@@ -137,7 +137,11 @@ extension SlurmClient {
         }
     }
 
-    private func submit(_ script: Script, willSubmit: () -> Void = {}) async throws -> WireJobSubmitReply {
+    private func submit(
+        _ script: Script,
+        isFollowed: Bool = false,
+        willSubmit: () -> Void = {}
+    ) async throws -> WireJobSubmitReply {
         var script = script
         let credentials = try credentials.get()
         let key = try TokenKey.random()
@@ -154,7 +158,8 @@ extension SlurmClient {
         if script.isSingleton, lock == nil {
             warn("cannot lock \(SingletonLock.path), so singleton may miss a job that is submitted at the same time")
         }
-        let submission = try await submission(of: script)
+        var submission = try await submission(of: script)
+        submission.isFollowed = isFollowed
         let reply = try await withSubmissionErrors {
             try await submission.submit(
                 idempotencyKey: String(key.hash.suffix(24)),

@@ -112,7 +112,11 @@ extension OutputHandler {
                 return try await others.streamReplies(.jobLogs, nodeRequest, to: memberNode, until: call.deadline, sink)
             } catch let failure as RPCFailure where failure.code != .cancelled {
                 // The gang can outlive a lost node, so retry and finally mark a gap instead of failing.
-                guard !isLastTry else { return try await emit([.gap(on: memberNode, at: position.time)]) }
+                guard !isLastTry else {
+                    var gap = WireLogLine.gap(on: memberNode, at: position.time)
+                    if let number = sink.number { gap.member = number }
+                    return try await emit([gap])
+                }
                 position = sink.position
                 try await Task.sleep(for: .seconds(1))
             }
@@ -129,7 +133,7 @@ private final class MemberSink: RPCSink {
     }
 
     private let emit: @Sendable ([WireLogLine]) async throws -> Void
-    private let number: UInt32?
+    let number: UInt32?
     /// Lines up to `repeated` were sent by an earlier stream, and are skipped.
     private let progress: Mutex<(sent: Position, repeated: Position?)>
 

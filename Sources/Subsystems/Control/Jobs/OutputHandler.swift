@@ -43,6 +43,9 @@ struct OutputHandler: Sendable {
             throw RPCFailure(.invalid, "\(error)")
         }
         let call = replies.call
+        var request = request
+        // Only the owner may hold a job back.
+        if call.peer.node == nil, call.user != record.submitter { request.isFollower = false }
         if request.follow, record.node == nil, !record.state.isFinal, !record.role.isGang {
             // Which node has the output is known only when the job starts.
             while let job = await replica.state.job(record.id), job.node == nil, !job.state.isFinal {
@@ -232,6 +235,7 @@ struct OutputHandler: Sendable {
         query.follows = request.follow
         query.includesOutput = !request.noStdout
         query.includesErrors = !request.noStderr
+        query.isFollower = request.isFollower
         let replica = replica
         let here = node.node
         try await containerLogs.read(query, isOver: { await Self.hasLeft(here, replica.state.job(record.id)) }) {
@@ -277,6 +281,7 @@ extension WireLogLine {
         return .with {
             $0.text = Data(text.utf8)
             $0.isStderr = true
+            $0.isGap = true
             $0.timeUnixSeconds = seconds
         }
     }

@@ -113,6 +113,8 @@ package struct AdmissionChain: Sendable {
         if let feature, let formatUpgrade = await replica.state.versionRaise(for: feature) {
             _ = try await replica.commit(formatUpgrade)
         }
+        // Nobody follows a restart, and agents with an older format would not mark the output.
+        if job.isFollowed { job.isFollowed = await replica.state.has(.resultDoubts) && entry.owner == nil }
         for check in entry.checks {
             switch check {
             case .shares:

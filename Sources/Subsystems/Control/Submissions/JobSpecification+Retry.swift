@@ -15,6 +15,7 @@ extension JobSpecification {
         job.array?.atOnce = stored.array?.atOnce
         job.resources.memory = resources.memory ?? stored.resources.memory
         job.resources.copyGPUChoice(from: stored.resources)
+        job.isFollowed = stored.isFollowed
         job.container.isIsolated = stored.container.isIsolated
         if job.hasOnlyLoopback, stored.network == Network() { job.network = stored.network }
         // A client names the dataset and the build job while the image is built, and the version afterwards.

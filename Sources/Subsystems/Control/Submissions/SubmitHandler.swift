@@ -31,7 +31,8 @@ struct SubmitHandler: Sendable {
     }
 
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
-        let work = try DocumentReader().jobFile(request.document)
+        var work = try DocumentReader().jobFile(request.document)
+        if request.isFollowed, work.workflow == nil, work.jobs.count == 1 { work.jobs[0].isFollowed = true }
         guard let job = work.singleJob, try await !hasAwaitedImage(job, key: request.idempotencyKey, by: call.user)
         else { return try await submit(work, request, call) }
         let (specification, account) = try await checks.admit(job, .submission, call)

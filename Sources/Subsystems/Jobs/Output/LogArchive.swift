@@ -4,6 +4,7 @@ import ControlMessages
 import FoundationEssentials
 import LinuxSystem
 import Storage
+import SwiftProtobuf
 
 /// The logs of removed containers, one for each incarnation of each job.
 ///
@@ -62,8 +63,29 @@ struct LogArchive: Sendable {
     /// Emits the lines of all incarnations, oldest first; `present` lists the logs of containers that still exist.
     func read(
         _ query: LogQuery,
-        present: @Sendable () -> [(incarnation: Incarnation, folder: String)],
+        present: @escaping @Sendable () -> [(incarnation: Incarnation, folder: String)],
         isOver: @Sendable () async -> Bool,
+        _ emit: @Sendable ([WireLogLine]) async throws -> Void
+    ) async throws {
+        guard query.isFollower else { return try await emitLines(query, present, isOver, emit) }
+        @Sendable func renew() { for log in present() { FollowedOutput(logs: log.folder).renew() } }
+        renew()
+        guard query.includesOutput || query.includesErrors else { return }
+        // A slow client blocks `emit` for any length of time.
+        let renewal = Task(name: "logs.renew") {
+            while true {
+                try await Task.sleep(for: FollowedOutput.renewalPeriod)
+                renew()
+            }
+        }
+        defer { renewal.cancel() }
+        try await emitLines(query, present, isOver, emit)
+    }
+
+    private func emitLines(
+        _ query: LogQuery,
+        _ present: @Sendable () -> [(incarnation: Incarnation, folder: String)],
+        _ isOver: @Sendable () async -> Bool,
         _ emit: @Sendable ([WireLogLine]) async throws -> Void
     ) async throws {
         // An unreadable database must not look like an empty log.
@@ -84,7 +106,12 @@ struct LogArchive: Sendable {
                 let key = ContainerKey(job: query.job, incarnation: incarnation)
                 let reader = try reader(of: key, in: folder, container: query.container)
                 while true {
-                    let lines = reader.next(&position)
+                    let previous = position
+                    let lines = reader.next(&position, withMarks: query.isFollower)
+                    let beginsFile = previous.file != position.file || previous.offset == 0 && position.offset > 0
+                    if query.isFollower, beginsFile, folder != files.path(of: key) {
+                        FollowedOutput(logs: folder).advance(toFile: position.file)
+                    }
                     cursor = (incarnation, position)
                     if lines.isEmpty { break }
                     isIdle = false
@@ -92,7 +119,8 @@ struct LogArchive: Sendable {
                     if !selectedLines.isEmpty { try await emit(selectedLines) }
                 }
                 // If the container was removed meanwhile, the next round reads the rest from the archive.
-                hasMoved = hasMoved || (folder != files.path(of: key) && !FileSystem.exists(folder))
+                hasMoved = folder != files.path(of: key) && !FileSystem.exists(folder)
+                if hasMoved { break }
             }
             if isLast && !hasMoved { return }
             // Poll quickly at first, because `godwit run` of a short command waits for this.
@@ -157,6 +185,14 @@ extension LogLine {
         message.isStderr = stream == .standardError
         message.text = Data(bytes)
         message.isPartial = isPartial
+        message.isGap = isGap
+        if let mark {
+            message.mark = .with {
+                $0.offset = mark.offset
+                $0.checksum = mark.checksum
+                $0.isEnd = mark.isEnd
+            }
+        }
         return message
     }
 }

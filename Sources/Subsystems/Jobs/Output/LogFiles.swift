@@ -111,7 +111,7 @@ struct LogFiles: Sendable {
 
     /// Replaces a log with a notice in file number 2, so that the absence of file 1 tells readers of missing lines.
     func replace(_ key: ContainerKey, withNotice text: String) throws {
-        let line = "\(WallClock.now().rawValue) stderr F \(text)\n"
+        let line = "\(WallClock.now().rawValue) stderr G \(text)\n"
         let file = PackedLogStore.File(number: 2, content: Array(line.utf8))
         let path = path(of: key)
         try Self.changes.withLock { _ in

@@ -14,6 +14,8 @@ package struct LogQuery: Sendable {
     package var includesOutput = true
     /// Whether standard error is wanted.
     package var includesErrors = true
+    /// Whether the client must get every byte, so that the container waits for it and the lines include marks.
+    package var isFollower = false
 
     /// The maximum of `tailLineCount`, because those lines are held in memory while a client reads them.
     package static let tailLimit: UInt32 = 10_000

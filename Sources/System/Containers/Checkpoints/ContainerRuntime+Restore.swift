@@ -64,7 +64,7 @@ extension ContainerRuntime {
                 memberHosts: request.member?.hosts ?? ""
             )
             try await UserDatabase.write(for: specification, in: folder)
-            try await prepareStreams(request.earlierOutput, in: folder)
+            try await prepareStreams(request.earlierOutput, request.followedOutput, in: folder)
             if let amount = request.memoryReservation { try MemoryReservation(in: folder).create(amount) }
             try startTracker(request.tracking, in: folder)
             await restoreTranslations(from: "\(request.folder)/images", of: request.id, request.network)

@@ -102,10 +102,14 @@ extension ContainerRuntime {
         return streams
     }
 
-    /// Creates the files to which the shim appends the streams, unless `earlier` is nil, which disables recording.
-    func prepareStreams(_ earlier: EarlierOutput?, in folder: ContainerFolder) async throws {
-        guard let earlier else { return }
+    /// Creates the files to which the shim appends the streams unless `earlier` is nil, and those of a follower.
+    func prepareStreams(
+        _ earlier: EarlierOutput?,
+        _ followed: FollowedOutput.Start?,
+        in folder: ContainerFolder
+    ) async throws {
         do {
+            guard let earlier else { return }
             try FileSystem.createFolder(folder.path + "/streams")
             guard case .recorded(let source) = earlier else {
                 return try folder.streams.create(isComplete: earlier == .empty)

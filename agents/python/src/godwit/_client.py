@@ -75,6 +75,7 @@ class Client:
         attachments: Mapping[str, bytes | StrPath] | None = None,
         allow_infeasible: bool = False,
         idempotency_key: str = "",
+        _followed: bool = False,
     ) -> Job:
         """Submits the keys of a job file, or the file at a path.
 
@@ -88,7 +89,7 @@ class Client:
         offset = datetime.datetime.now().astimezone().utcoffset() or datetime.timedelta()
         query: JSON = {"allowInfeasible": allow_infeasible, "utcOffsetMinutes": int(offset.total_seconds() / 60)}
         if project:
-            query |= {"version": project.version, "fetch": project.fetch}
+            query |= {"version": project.version, "fetch": project.fetch} | ({"isFollowed": True} if _followed else {})
         path = f"/projects/{segment(project.name)}/runs" if project else "/jobs"
         reply = self._connection.json("POST", path, body, idempotency_key, **query)
         summary = reply["job"] if project else reply

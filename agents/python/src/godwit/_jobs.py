@@ -3,11 +3,13 @@
 import base64
 import contextlib
 import math
+import threading
 import time
 from collections.abc import Generator, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from ._bodies import StrPath
+from ._delivery import Delivery, NotYet
 from ._errors import JSON, Error, JobFailed, printable, warn
 from ._files import Dataset, Progress
 from ._http import Backoff, Connection, is_transient, segment
@@ -101,11 +103,35 @@ class Job:
 
     def logs(self, *, follow: bool = False, tail: int = 0) -> Iterator[LogLine]:
         """Yields each line once, also after a lost connection or a migration. `follow` goes on until the job ends."""
+        return self._lines(follow, tail, None)
+
+    def _output(self, delivery: Delivery) -> Iterator[LogLine]:
+        """Follows a job that was submitted with `_followed`. Afterwards `delivery` says whether all bytes are right."""
+        has_ended = threading.Event()
+        threading.Thread(target=self._renew, args=(has_ended,), daemon=True).start()
+        try:
+            yield from self._lines(True, 0, delivery)
+        finally:
+            has_ended.set()
+        delivery.finish()
+
+    def _renew(self, has_ended: threading.Event) -> None:
+        """Keeps the job waiting for this client, whose connection the server closes if it reads nothing for long."""
+        while not has_ended.wait(60):
+            with contextlib.suppress(Error):
+                list(self._connection.events(f"{self._path}/logs", isFollower=True, noStdout=True, noStderr=True))
+
+    def _lines(self, follow: bool, tail: int, delivery: Delivery | None) -> Iterator[LogLine]:
         cursors: dict[int | None, Cursor] = {}
         backoff, first_time, had_ended = Backoff(), None, False
+        query, gap_attempts = {"isFollower": True} if delivery else {}, 0
         while True:
             # Any number of lines may have been written meanwhile, so later attempts read the whole log.
-            events = self._connection.events(f"{self._path}/logs", follow=follow, tailLines=0 if cursors else tail)
+            events = self._connection.events(
+                f"{self._path}/logs", follow=follow, tailLines=0 if cursors else tail, **query
+            )
+            if delivery:
+                delivery.begin(may_wait=gap_attempts < 30)
             rereading, began = set(cursors), time.monotonic()
             skips_until = first_time if tail and first_time else -math.inf
             try:
@@ -114,13 +140,22 @@ class Job:
                         # A job can be silent for days, over many connections.
                         if time.monotonic() - began > 10:
                             backoff.reset()
-                        for line in map(_line, event.get("lines", [])):
+                        for sent in event.get("lines", []):
+                            line = _line(sent)
+                            if delivery and delivery.handles(sent):
+                                if data := delivery.unseen(sent, line.data):
+                                    backoff.reset()
+                                    gap_attempts = 0
+                                    yield line if data == line.data else replace(line, data=data)
+                                continue
                             first_time = first_time or line.time
                             if line.member not in cursors and line.time < skips_until:
                                 continue
                             cursor = cursors.setdefault(line.member, Cursor())
                             if line.member in rereading and line.time > cursor.latest:
                                 warn("lines are missing here: the log was rotated meanwhile")
+                                if delivery:
+                                    delivery.note_gap(line.member)
                             rereading.discard(line.member)
                             if line.time == skips_until == cursor.time:
                                 continue
@@ -128,7 +163,15 @@ class Job:
                                 backoff.reset()
                                 yield line
                 return
+            except NotYet:
+                gap_attempts += 1
+                time.sleep(1)
             except Error as error:
+                # A node that is gone does not matter once its output has been printed.
+                if delivery and hasattr(error, "status"):
+                    job = self.show()["job"]
+                    if job["state"] in ENDED and delivery.has_ended(job.get("incarnation", 0)):
+                        return
                 # The node of an ended job may be gone for good, so its refusal gets only a short time.
                 is_refusal = is_transient(error) and hasattr(error, "status")
                 seconds = self._connection.retry_seconds

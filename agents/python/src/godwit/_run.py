@@ -6,12 +6,14 @@ import fnmatch
 import os
 import re
 import signal
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 from ._client import Client
 from ._console import discard_output, print_log, say, show_progress
+from ._delivery import Delivery
 from ._errors import JSON, APIError, Error, FetchConflict, printable
 from ._folder import Fetched
 from ._http import segment
@@ -127,18 +129,20 @@ def run(options: argparse.Namespace) -> int:
     before, job = _fetched(folder, project.fetch), None
     try:
         with _first_interrupt_delayed():
-            job = client.submit(keys, project=project, attachments=attachments)
+            job = client.submit(keys, project=project, attachments=attachments, _followed=not options.detach)
         if options.detach:
             say(_hint(job, project.fetch))
             print(printable(job.id))
             return 0
         say(f"job {job.name} goes on if this terminal closes; Ctrl-C cancels it")
         for build in job.builds:
-            _follow(build, raw=options.raw, all_to_stderr=True)
+            _wait_for_start(build)
+            print_log(build.logs(follow=True), raw=options.raw, all_to_stderr=True)
             if (built := build.wait(check=False))["state"] != "completed":
                 say(ending(built))
                 return 1
-        _follow(job, raw=options.raw)
+        _wait_for_start(job)
+        print_log(job._output(delivery := Delivery()), raw=options.raw)
         job.wait(check=False)
     except KeyboardInterrupt:
         if job is None:
@@ -164,7 +168,22 @@ def run(options: argparse.Namespace) -> int:
             say("another run has fetched its results meanwhile, so these get a folder of their own")
             folder /= re.sub("[^a-z0-9-]", "-", job.name)
         _fetch(client, results, folder, overwrite=False)
+    if shown["job"]["state"] == "completed" and (problem := _output_problem(delivery)):
+        raise Error(f"job {job.name} has completed, but {problem}; run it again, or let it write to a file")
     return exit_status(shown)
+
+
+def _output_problem(delivery: Delivery) -> str | None:
+    if delivery.is_missing:
+        return (
+            "a part of its output is missing: it was lost with a node or a full disk, or was not read for five "
+            "minutes in which this command had no connection"
+        )
+    for is_stderr, stream, name in [(False, sys.stdout, "standard output"), (True, sys.stderr, "standard error")]:
+        # A terminal stores nothing, and a progress bar never repeats itself exactly.
+        if is_stderr in delivery.differing and not stream.isatty():
+            return f"after a restore, it wrote other bytes to {name} than before, so what was printed mixes two runs"
+    return None
 
 
 def _results(client: Client, job: Job) -> JSON | None:
@@ -189,7 +208,7 @@ def _fetched(folder: Path, patterns: tuple[str, ...]) -> dict[str, str]:
     return {path: content for path, content in files if any(fnmatch.fnmatchcase(path, start) for start in starts)}
 
 
-def _follow(job: Job, *, raw: bool, all_to_stderr: bool = False) -> None:
+def _wait_for_start(job: Job) -> None:
     explain_at = time.monotonic() + 1
     with contextlib.closing(job.watch(0.1)) as summaries:
         for summary in summaries:
@@ -198,7 +217,6 @@ def _follow(job: Job, *, raw: bool, all_to_stderr: bool = False) -> None:
             if time.monotonic() > explain_at and (reason := summary.get("waitsFor") or summary.get("message")):
                 say(f"{job.name} waits: {naming_flags(reason)}")
                 break
-    print_log(job.logs(follow=True), raw=raw, all_to_stderr=all_to_stderr)
 
 
 def exit_status(shown: JSON) -> int:

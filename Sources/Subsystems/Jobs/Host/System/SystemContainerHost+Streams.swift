@@ -59,8 +59,11 @@ extension SystemContainerHost {
 
     /// Puts the output up to the dump beside CRIU's images; the container is still frozen.
     func captureStreams(of key: ContainerKey, into folders: CheckpointFolders) async throws {
-        guard let streams = runtime.recordedStreams(of: id(key)) else { return }
-        try await runtime.flushStreams(of: id(key))
+        let followed = FollowedOutput(logs: runtime.logsFolder(of: id(key)))
+        let recorded = runtime.recordedStreams(of: id(key))
+        if followed.exists || recorded != nil { try await runtime.flushStreams(of: id(key)) }
+        if followed.exists { try followed.save(inDump: folders.images) }
+        guard let streams = recorded else { return }
         try await tryOnThread {
             let copy = RecordedStreams.dumped(in: folders.root)
             try streams.update(copy)

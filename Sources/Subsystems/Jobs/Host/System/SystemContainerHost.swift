@@ -213,6 +213,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.files = plan.files
         request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan)
+        if plan.specification.isFollowed { request.followedOutput = .beginning }
         request.suppliedMounts += try await plan.volumeMounts() + plan.buildMounts
         request.suppliedMounts += try await datasetMounts(of: plan.key.job, plan.specification)
         return request
@@ -266,6 +267,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             request.files = files
             request.tracking = tracking
             request.earlierOutput = earlierOutput(of: plan, images: folder)
+            if plan.specification.isFollowed { request.followedOutput = .dump(folder) }
             do { _ = try await runtime.start(request) } catch let error as ContainerError { throw error.restoreProblem }
             return try openCounters(plan.key)
         }
@@ -296,6 +298,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.files = files
         request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan, images: folder)
+        if plan.specification.isFollowed { request.followedOutput = .dump(folder) }
         request.suppliedMounts += volumes + datasets
         request.tracking = tracking
         do { _ = try await runtime.restore(request) } catch let error as ContainerError {
@@ -500,7 +503,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         isOver: @escaping @Sendable () async -> Bool,
         _ emit: @escaping @Sendable ([WireLogLine]) async throws -> Void
     ) async throws {
-        try await archive.read(query, present: { unarchivedLogs(of: query.job) }, isOver: isOver, emit)
+        try await archive.read(query, present: { [self] in unarchivedLogs(of: query.job) }, isOver: isOver, emit)
     }
 
     /// The jobs that have logs or a pinned image here; ``deleteJobData(_:)`` deletes both.

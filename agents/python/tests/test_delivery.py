@@ -1,0 +1,53 @@
+"""`godwit run` prints each byte once, or says that it could not."""
+
+import base64
+import json
+import zlib
+
+from support import Answer, Case, Request
+from test_logs import END, HEAD, JOB
+
+from godwit import Client
+from godwit._delivery import Delivery
+
+
+def log(incarnation: int, before: bytes, data: bytes, *, ends: bool = True) -> bytes:
+    """The events of a container that begins after `before` and prints `data`."""
+
+    def marks(written: bytes, **end: bool) -> list[dict[str, object]]:
+        position = {"offset": str(len(written)), "checksum": zlib.crc32(written)}
+        return [{"mark": position | end, "isPartial": True}, {"mark": end, "isPartial": True, "isStderr": True}]
+
+    texts = [
+        {"text": base64.b64encode(line.removesuffix(b"\n")).decode(), "isPartial": not line.endswith(b"\n")}
+        for line in data.splitlines(keepends=True)
+    ]
+    lines = [*marks(before), *texts, *(marks(before + data, isEnd=True) if ends else [])]
+    return f"data: {json.dumps({'lines': [{**line, 'incarnation': incarnation} for line in lines]})}\n\n".encode()
+
+
+class DeliveryTests(Case):
+    def printed(self, *streams: bytes) -> tuple[bytes, Delivery]:
+        left = list(streams)
+
+        def answer(request: Request) -> Answer:
+            return HEAD + left.pop(0) if request.path.endswith("/logs") else JOB
+
+        lines = Client(self.serve(answer), "secret").job("train")._output(delivery := Delivery())
+        return b"".join(line.data for line in lines), delivery
+
+    def test_a_replay_and_a_second_connection_repeat_nothing(self) -> None:
+        data = b"one\n\nthree\xff\nend"
+        for crash in range(0, len(data), 3):
+            first = log(1, b"", data[:crash], ends=False)
+            printed, delivery = self.printed(first, first + log(2, data[: crash // 2], data[crash // 2 :]) + END)
+            self.assertEqual((printed, delivery.is_missing, delivery.differing), (data, False, set()))
+
+    def test_a_replay_that_differs_is_found(self) -> None:
+        for replay in (b"c\nd\n", b""):
+            _, delivery = self.printed(log(1, b"", b"a\nb\n", ends=False) + log(2, b"a\n", replay) + END)
+            self.assertEqual(delivery.differing, {False})
+
+    def test_missing_bytes_are_found(self) -> None:
+        for events in (log(1, b"a\n", b"b\n"), log(1, b"", b"a\n", ends=False)):
+            self.assertTrue(self.printed(events + END)[1].is_missing)
