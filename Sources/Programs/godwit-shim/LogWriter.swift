@@ -5,11 +5,20 @@ internal import CPOSIX
 ///
 /// `F` marks a full line and `P` a partial line, as in the CRI log format.
 struct LogBatch {
+    let isErrors: Bool
+    let nanoseconds: Int64
     private let prefix: [UInt8]
+    /// The stream's position after the lines; nil if the container has no ``Follower``.
+    private(set) var position: StreamPosition?
     private(set) var bytes: [UInt8] = []
     private(set) var lineCount = 0
 
-    init(stream: String, nanoseconds: Int64) { prefix = Array("\(nanoseconds) \(stream) ".utf8) }
+    fileprivate init(isErrors: Bool, nanoseconds: Int64, position: StreamPosition?) {
+        self.isErrors = isErrors
+        self.nanoseconds = nanoseconds
+        self.position = position
+        prefix = Array("\(nanoseconds) \(isErrors ? "stderr" : "stdout") ".utf8)
+    }
 
     /// Adds one line.
     ///
@@ -21,6 +30,7 @@ struct LogBatch {
         bytes += text
         bytes.append(UInt8(ascii: "\n"))
         lineCount += 1
+        position?.advance(over: text.span, endsLine: !isPartial)
     }
 }
 
@@ -30,7 +40,12 @@ struct LogBatch {
 ///
 /// No file is ever renamed, so a reader that follows the log keeps its position. A full disk must not stop the
 /// container, so lines that cannot be written are dropped, and their count is logged once writing works again.
+///
+/// With a ``Follower``, each file begins with the positions of both streams, and no file is deleted that it still needs.
 struct LogWriter {
+    /// How far a file may grow while the follower is behind, because each checkpoint empties the pipes into it.
+    private static let overflowBytes = 64 << 20
+
     private let folder: String
     private let prefix: String
     private let fileBytes: Int
@@ -41,48 +56,69 @@ struct LogWriter {
     private var unreportedLineCount = 0
     /// The total number of lines that could not be written.
     private(set) var droppedLineCount = 0
+    private(set) var follower: Follower?
+    private var needsMarks = false
 
     init(folder: String, _ specification: ShimSpecification) {
         self.folder = folder
         prefix = specification.logPrefix
         number = specification.lastLogFile
         fileBytes = specification.logFileBytes
-        fileCount = specification.logFileCount
+        // A follower needs the file that it reads and the one before, so a third must be free to go.
+        fileCount = max(specification.logFileCount, specification.isFollowed ? 3 : 1)
+        if specification.isFollowed { follower = Follower() }
         guard number > 0 else { return }
         // With a new file for each run, a few restarts would delete the output of a sidecar's first crash.
         descriptor = unsafe godwit_open(path(number), O_WRONLY | O_APPEND | O_CLOEXEC, 0)
         if descriptor >= 0 { size = Int(lseek(descriptor, 0, SEEK_END)) }
     }
 
+    var isFollowed: Bool { if case .some = follower { true } else { false } }
+
+    /// Whether the container must wait for the follower before more of its output is read.
+    var isFull: Bool { size >= fileBytes && isOldestNeeded }
+
+    private var isOldestNeeded: Bool { follower?.needs(file: number - fileCount + 1) ?? false }
+
+    /// Begins the next lines of a stream.
+    func batch(isErrors: Bool, nanoseconds: Int64) -> LogBatch {
+        LogBatch(isErrors: isErrors, nanoseconds: nanoseconds, position: follower?.positions[isErrors ? 1 : 0])
+    }
+
     mutating func write(_ batch: LogBatch) {
         if batch.lineCount == 0 { return }
         if unreportedLineCount > 0 { reportDropped() }
-        if !append(batch.bytes) {
+        if !append(batch.bytes, at: batch.nanoseconds) {
             droppedLineCount += batch.lineCount
             unreportedLineCount += batch.lineCount
         }
+        if let position = batch.position { follower?.positions[batch.isErrors ? 1 : 0] = position }
     }
 
     mutating func finish() {
         if unreportedLineCount > 0 { reportDropped() }
+        let now = wallClockNanoseconds()
+        if let marks = follower?.marks(at: now, isEnd: true) { _ = append(marks, at: now) }
         if descriptor >= 0 { close(descriptor) }
         descriptor = -1
     }
 
     private mutating func reportDropped() {
-        var note = LogBatch(stream: "stderr", nanoseconds: wallClockNanoseconds())
+        let now = wallClockNanoseconds()
         let text =
             "godwit: \(unreportedLineCount) lines are missing here: they could not be written (is the disk full?)"
-        note.append(Array(text.utf8)[...], isPartial: false)
-        if append(note.bytes) { unreportedLineCount = 0 }
+        if append(Array("\(now) stderr G \(text)\n".utf8), at: now) { unreportedLineCount = 0 }
     }
 
     /// Writes all or nothing.
-    private mutating func append(_ bytes: [UInt8]) -> Bool {
-        if descriptor < 0 || (size > 0 && size + bytes.count > fileBytes) { openNext() }
+    private mutating func append(_ bytes: [UInt8], at nanoseconds: Int64) -> Bool {
+        let isOver = size > 0 && size + bytes.count > fileBytes
+        if descriptor < 0 || isOver && (size > fileBytes + Self.overflowBytes || !isOldestNeeded) { openNext() }
         guard descriptor >= 0 else { return false }
-        if writeAll(bytes, to: descriptor) {
-            size += bytes.count
+        let marks = needsMarks ? follower?.marks(at: nanoseconds, isEnd: false) ?? [] : []
+        needsMarks = !writeAll(marks, to: descriptor) || !writeAll(bytes, to: descriptor)
+        if !needsMarks {
+            size += marks.count + bytes.count
             return true
         }
         _ = ftruncate(descriptor, size)
@@ -99,6 +135,7 @@ struct LogWriter {
         if descriptor < 0 { return }
         number += 1
         size = 0
+        needsMarks = true
     }
 
     private func path(_ number: Int) -> String {

@@ -7,8 +7,7 @@ struct OutputStream {
     /// Longer lines are split into partial lines, as in the CRI log format.
     static let lineLimit = 16 << 10
 
-    /// The stream's name in the log.
-    let name: String
+    let isErrors: Bool
     /// The pipe's end, or -1 when it has been closed.
     private(set) var descriptor: Int32
     /// The start of a line whose end has not come yet.
@@ -17,8 +16,8 @@ struct OutputStream {
     /// Whether the current line has a carriage return, as a progress bar does, so that it is logged without buffering.
     private var isRedrawn = false
 
-    init(name: String, descriptor: Int32) {
-        self.name = name
+    init(isErrors: Bool, descriptor: Int32) {
+        self.isErrors = isErrors
         self.descriptor = descriptor
     }
 
@@ -34,9 +33,9 @@ struct OutputStream {
             descriptor = -1
             return false
         }
-        recorder?.append(buffer, isErrors: name.utf8.elementsEqual("stderr".utf8))
+        recorder?.append(buffer, isErrors: isErrors)
         lastRead = wallClockNanoseconds()
-        var batch = LogBatch(stream: name, nanoseconds: lastRead)
+        var batch = log.batch(isErrors: isErrors, nanoseconds: lastRead)
         var start = 0
         while start < count {
             let end = buffer[start..<count].firstIndex(of: UInt8(ascii: "\n")) ?? count
@@ -86,17 +85,18 @@ struct OutputStream {
             descriptor = -1
         }
         // If the container was killed after a checkpoint, log its last line as partial: the restored container finishes
-        // it.
+        // it. A follower must get no newline that the program has not written.
         let isDumped = ["frozen", "frozen.killed"].contains { (mark: String) in unsafe access(mark, F_OK) == 0 }
-        endLine(in: &log, isPartial: isDumped)
+        endLine(in: &log, isPartial: isDumped || log.isFollowed)
     }
 
     mutating func endLine(in log: inout LogWriter, isPartial: Bool = false) {
         if partialLine.isEmpty, !isRedrawn { return }
         isRedrawn = false
         // A partial line keeps the time at which it was read, because its continuation may already have been logged on
-        // another node.
-        var batch = LogBatch(stream: name, nanoseconds: isPartial ? lastRead : wallClockNanoseconds())
+        // another node. For a follower it is logged at the checkpoint, before there can be a continuation.
+        let keepsTime = isPartial && !log.isFollowed
+        var batch = log.batch(isErrors: isErrors, nanoseconds: keepsTime ? lastRead : wallClockNanoseconds())
         batch.append(partialLine[...], isPartial: isPartial)
         partialLine = []
         log.write(batch)

@@ -15,6 +15,8 @@ struct Shim {
     private var log: LogWriter
     private var streams: [OutputStream] = []
     private var recorder: StreamRecorder?
+    /// A FIFO that becomes readable when the agent asks the shim to flush the output pipes, or -1.
+    private var flushRequest: Int32 = -1
     /// Enforces the node's lease; nil if the container has none.
     private let fence: Fence?
     /// Enforces limits without a cgroup; nil if the container has a real one.
@@ -39,6 +41,11 @@ struct Shim {
         reserveExitRecord()
         if fence?.mustKill == true { return finishFencedStart() }
         recorder = specification.streamBytes.map { StreamRecorder(byteLimit: $0) }
+        if specification.isFollowed || specification.streamBytes ?? 0 > 0 {
+            _ = unsafe mkfifo("streams/flush", 0o600)
+            // Open for writing too; otherwise the FIFO would stay readable after the agent closes it.
+            flushRequest = unsafe godwit_open("streams/flush", O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)
+        }
         if specification.relaysTasks { relay = TaskRelay() }
         if !specification.pagesCommand.isEmpty {
             fetcher = PageFetcher(specification)
@@ -94,7 +101,7 @@ struct Shim {
     /// output.
     private mutating func startRuntime() -> pid_t {
         var writeEnds: [Int32] = []
-        for name in ["stdout", "stderr"] {
+        for isErrors in [false, true] {
             var ends: (Int32, Int32) = (-1, -1)
             guard unsafe godwit_pipe(&ends.0, &ends.1) == 0 else {
                 fetcher?.end()
@@ -103,7 +110,7 @@ struct Shim {
             _ = godwit_set_blocking(ends.0, 0)
             // A program that is not the host's root must be able to reopen the pipe as /dev/stdout.
             _ = fchmod(ends.1, 0o666)
-            streams.append(OutputStream(name: name, descriptor: ends.0))
+            streams.append(OutputStream(isErrors: isErrors, descriptor: ends.0))
             writeEnds.append(ends.1)
         }
 
@@ -216,11 +223,13 @@ struct Shim {
                 let below = specification.hasForegroundRuntime ? children(of: child, threads: [child]).first : nil
                 kill(below ?? child, signal)
             }
+            let isHeld = log.isFull
             // Without a pidfd (out of descriptors), poll for the exit.
             let hasEnded = copyOutput(
                 orUntil: pidfd,
                 orKillRequest: isKilled ? nil : fence,
-                timeout: hasLostPages ? 5 : pidfd < 0 ? 200 : alarm.timeout
+                timeout: hasLostPages ? 5 : isHeld ? 20 : pidfd < 0 ? 200 : alarm.timeout,
+                isHeld: isHeld
             )
             if !hasEnded, pidfd >= 0 { continue }
             let name = readFile("/proc/\(child)/comm", limit: 32)
@@ -254,10 +263,17 @@ struct Shim {
     }
 
     /// Waits for output, for `pidfd` or for the end of the lease; true when `pidfd` is ready.
-    private mutating func copyOutput(orUntil pidfd: Int32, orKillRequest fence: Fence? = nil, timeout: Int32) -> Bool {
-        var pollDescriptors = streams.map { pollfd(fd: $0.descriptor, events: Int16(POLLIN), revents: 0) }
+    ///
+    /// With `isHeld` the output stays in the pipes, so that the program blocks when they are full.
+    private mutating func copyOutput(
+        orUntil pidfd: Int32,
+        orKillRequest fence: Fence? = nil,
+        timeout: Int32,
+        isHeld: Bool = false
+    ) -> Bool {
+        var pollDescriptors = streams.map { pollfd(fd: isHeld ? -1 : $0.descriptor, events: Int16(POLLIN), revents: 0) }
         pollDescriptors.append(pollfd(fd: pidfd, events: Int16(POLLIN), revents: 0))
-        pollDescriptors.append(pollfd(fd: recorder?.flushRequest ?? -1, events: Int16(POLLIN), revents: 0))
+        pollDescriptors.append(pollfd(fd: flushRequest, events: Int16(POLLIN), revents: 0))
         pollDescriptors.append(pollfd(fd: fence?.eventDescriptor ?? -1, events: Int16(POLLIN), revents: 0))
         pollDescriptors.append(
             pollfd(fd: pidfd >= 0 ? fetcher?.eventDescriptor ?? -1 : -1, events: Int16(POLLIN), revents: 0)
@@ -272,9 +288,11 @@ struct Shim {
         for index in streams.indices where pollDescriptors[index].revents != 0 {
             streams[index].copy(to: &log, and: &recorder)
         }
-        if pollDescriptors[streams.count + 1].revents != 0, let request = recorder?.flushRequest {
+        if pollDescriptors[streams.count + 1].revents != 0 {
             flushOutput()
-            _ = readPipe(request)
+            for index in streams.indices where log.isFollowed { streams[index].endLine(in: &log, isPartial: true) }
+            log.follower?.save()
+            _ = readPipe(flushRequest)
         }
         if pollDescriptors[pollDescriptors.count - 3].revents != 0 { relayTask() }
         return pollDescriptors[streams.count].revents != 0

@@ -20,6 +20,8 @@ struct ShimSpecification {
     var logFileCount = 4
     /// The byte limit of the ``StreamRecorder``; nil if output goes only to the log.
     var streamBytes: Int?
+    /// Whether the container has a ``Follower``.
+    var isFollowed = false
     /// The cgroup file that counts `oom_kill`, if there is one.
     var memoryEventsFile: String?
     /// The cgroup's `memory.stat`, if the container has a ``MemoryGuard``.
@@ -54,6 +56,7 @@ struct ShimSpecification {
             case "log-file-bytes": logFileBytes = max(4096, Int(value) ?? logFileBytes)
             case "log-file-count": logFileCount = max(1, Int(value) ?? logFileCount)
             case "stream-bytes": streamBytes = Int(value)
+            case "followed": isFollowed = true
             case "memory-events": memoryEventsFile = value
             case "memory-statistics": memoryStatFile = value
             case "lease": leaseFile = value

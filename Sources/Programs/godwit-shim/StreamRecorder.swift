@@ -3,8 +3,6 @@ internal import CPOSIX
 
 /// Appends the container's output, byte for byte, to the files that the agent has prepared in `streams`.
 struct StreamRecorder {
-    /// A FIFO that becomes readable when the agent asks the shim to flush the output pipes.
-    let flushRequest: Int32
     private let output: Int32
     private let errors: Int32
     private var bytesLeft: Int
@@ -13,9 +11,6 @@ struct StreamRecorder {
     ///
     /// `byteLimit` applies to stdout and stderr together.
     init(byteLimit: Int) {
-        _ = unsafe mkfifo("streams/flush", 0o600)
-        // Open for writing too; otherwise the FIFO would stay readable after the agent closes it.
-        flushRequest = unsafe godwit_open("streams/flush", O_RDWR | O_NONBLOCK | O_CLOEXEC, 0)
         output = unsafe godwit_open("streams/stdout", O_WRONLY | O_APPEND | O_CLOEXEC, 0)
         errors = unsafe godwit_open("streams/stderr", O_WRONLY | O_APPEND | O_CLOEXEC, 0)
         bytesLeft = byteLimit - Int(lseek(output, 0, SEEK_END)) - Int(lseek(errors, 0, SEEK_END))

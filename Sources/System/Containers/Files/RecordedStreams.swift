@@ -109,6 +109,7 @@ extension ContainerRuntime {
         in folder: ContainerFolder
     ) async throws {
         do {
+            if let followed { try FollowedOutput(logs: folder.logs).create(followed) }
             guard let earlier else { return }
             try FileSystem.createFolder(folder.path + "/streams")
             guard case .recorded(let source) = earlier else {
