@@ -60,9 +60,6 @@ struct PlatformPlacementTests {
                 == "Node node2 cannot take it: it has processors without avx512f, avx512vl, which the job may be using."
         )
         #expect(bench.move(1).reason.hasPrefix("No other node can take it: node2 has processors without avx512f"))
-        // The other way round it can.
-        bench.runningJob(2, on: 2)
-        #expect(bench.move(2).destination == Bench.node(1))
         // A drain reports the blocker, and evicts no job that could not resume.
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(10))))
         #expect(MigrationPlan().commands(bench.state, now: Bench.at(20)).isEmpty)
@@ -75,6 +72,14 @@ struct PlatformPlacementTests {
         )
     }
 
+    @Test(arguments: [832, 2696])
+    func `A processor with more features needs an equal XSAVE area`(size: Int) {
+        var bench = Bench.with(kind: 1)
+        bench.node(2, kind: 2) { $0.stateSize = size }
+        bench.runningJob(1, on: 1)
+        #expect(bench.move(1).destination == (size == 832 ? Bench.node(2) : nil))
+    }
+
     @Test("each platform incompatibility is named", arguments: 0..<7)
     func blockers(_ number: Int) {
         var bench = Bench.with(kind: 2)
@@ -85,7 +90,7 @@ struct PlatformPlacementTests {
                 (platform.architecture, text) = (
                     "arm64", "has arm64 processors, and the job's memory image is for amd64"
                 )
-            case 1: (platform.stateSize, text) = (1000, "saves 1000 bytes of a processor's state")
+            case 1: (platform.stateSize, text) = (1000, "has processors with an XSAVE area of 1000 bytes")
             case 2: (platform.criu, text) = (nil, "has no working CRIU")
             case 3: (platform.criu, text) = (.init(3, 17), "has CRIU 3.17, which is older than the 4.2")
             case 5:

@@ -11,7 +11,9 @@ package enum PlatformMismatch: Sendable, Equatable {
     case pages(Int, wanted: Int)
     /// The CPU lacks these features.
     case processor(missing: [String])
-    /// The kernel saves less processor state, so the frames of running signal handlers cannot be restored.
+    /// The XSAVE area, in which a processor saves its registers, has another size.
+    ///
+    /// A larger one is unsafe too: glibc measures the area once, and later saves registers into a buffer of that size.
     case state(Int, wanted: Int)
     /// CRIU is missing, or older than the version that wrote the image.
     case criu(NodePlatform.Version?, wanted: NodePlatform.Version?)
@@ -39,7 +41,7 @@ package enum PlatformMismatch: Sendable, Equatable {
         case .processor(let missing):
             "has processors without \(Self.list(missing)), which the job may be using"
         case .state(let found, let wanted):
-            "saves \(found) bytes of a processor's state, and the job's memory may hold \(wanted)"
+            "has processors with an XSAVE area of \(found) bytes, and the job's memory image is for \(wanted)"
         case .criu(nil, _): "has no working CRIU, so it cannot restore a job"
         case .criu(let found?, let wanted):
             "has CRIU \(found), which is older than the \(wanted.map { "\($0)" } ?? "one") that wrote the job's memory image"
@@ -53,7 +55,7 @@ package enum PlatformMismatch: Sendable, Equatable {
         case .architecture(_, let wanted): "without \(wanted) processors"
         case .pages(_, let wanted): "without pages of \(wanted >> 10) KiB"
         case .processor: "with processors that lack what the job may be using"
-        case .state: "with less processor state than the job may have"
+        case .state: "with processors whose XSAVE area has another size"
         case .criu: "without a CRIU that is new enough"
         case .kernel(_, let wanted): "with kernels older than \(wanted)"
         }
@@ -86,7 +88,7 @@ package enum PlatformMismatch: Sendable, Equatable {
             let missing = wanted.features.subtracting(found.features)
             if !missing.isEmpty { return .processor(missing: missing.names(architecture: wanted.architecture)) }
         }
-        if found.stateSize > 0, found.stateSize < wanted.stateSize {
+        if found.stateSize > 0, wanted.stateSize > 0, found.stateSize != wanted.stateSize {
             return .state(found.stateSize, wanted: wanted.stateSize)
         }
         if isStrict, let kernel = found.kernel, let minimum = wanted.kernel, kernel < minimum {
