@@ -43,14 +43,13 @@ struct RemoteGPUFileTests {
         #expect(try JobSpecificationParser.parse(placed.document, folder: "/", now: .epoch) == parsed)
     }
 
-    @Test(arguments: ["pocl", "lupine"])
+    @Test(arguments: ["lupine"])
     func aShippedProfileIsValid(name: String) throws {
         let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
             .deletingLastPathComponent()
         let text = try String(contentsOf: root.appending(path: "agents/remote-gpus/\(name).yaml"), encoding: .utf8)
         #expect(try profile(text).folder?.hasPrefix("/opt/\(name)") == true)
-        let warning: String = try profile(text).warning ?? ""
-        #expect(warning.contains("stack") == (name == "pocl"))
+        #expect(try profile(text).warning == nil)
     }
 
     @Test(arguments: [

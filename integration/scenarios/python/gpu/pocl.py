@@ -30,15 +30,15 @@ def make_root(root: Path) -> Path:
 
 
 def profile(archive: str) -> str:
-    """The shipped profile, with the test's image and device."""
-    text = (REPOSITORY / "agents/remote-gpus/pocl.yaml").read_text()
+    """The profile, with the test's image and device."""
+    text = (REPOSITORY / "integration/scenarios/python/gpu/pocl.yaml").read_text()
     for old, new in (
         ("/opt/pocl", str(PREFIX)),
         ("docker://debian:12-slim", f"{{rootfsArchive: {archive}}}"),
         ("libnvidia-opencl.so.1", f"{VENDORS}\n  POCL_DEVICES: cpu\n  POCL_CACHE_DIR: /tmp/pocl"),
         ("{cpus: 1, memory: 2GiB}", "{cpus: 0.4, memory: 512MiB}"),
     ):
-        expect(old in text, f"the shipped profile has no {old}")
+        expect(old in text, f"the profile has no {old}")
         text = text.replace(old, new)
     return text
 

@@ -1,5 +1,4 @@
-# Forwards OpenCL calls with PoCL-Remote. It is tested with PoCL's CPU device behind the server, and never with a GPU.
-# On every node:
+# Forwards OpenCL calls with PoCL-Remote. Only for tests: the client of PoCL 6 can overwrite its program's stack.
 #
 #   micromamba create --prefix /opt/pocl --override-channels --channel conda-forge pocl-remote=6
 #
