@@ -9,11 +9,11 @@ package enum EnvironmentFile {
     /// - Throws: `DocumentProblem` for an invalid line. It does not quote the line, which may hold a secret.
     package static func lines(_ bytes: [UInt8]) throws(DocumentProblem) -> [String] {
         var result: [String] = []
-        for (index, whole) in try TextDecoder.read(bytes).parts(between: "\n").enumerated() {
-            let line = String(whole.drop(while: \.isWhitespace).trimmingPrefix("export "))
+        for (index, whole) in try TextDecoder.readVerbatim(bytes).parts(between: "\n").enumerated() {
+            let line = String(withoutPrefix(whole[...]))
             guard !line.isEmpty, !line.hasPrefix("#") else { continue }
             let name = line.cut(at: "=").head
-            guard !name.isEmpty, !name.contains(where: \.isWhitespace) else {
+            guard !name.isEmpty, !name.contains(where: { $0.isWhitespace || isBlank($0) }) else {
                 let place = SourcePosition(line: index + 1, column: 1)
                 throw DocumentProblem(
                     position: place,
@@ -24,6 +24,18 @@ package enum EnvironmentFile {
             result.append(line)
         }
         return result
+    }
+
+    /// Whether a character is a space around a name; text that was pasted from a web page has the unusual ones.
+    private static func isBlank(_ character: Character) -> Bool {
+        character.isWhitespace && !character.isNewline || character == "\u{200B}" || character == "\u{FEFF}"
+    }
+
+    /// Drops the spaces and the word `export` before a name.
+    private static func withoutPrefix(_ text: Substring) -> Substring {
+        let line = text.drop(while: isBlank)
+        let rest = line.trimmingPrefix("export")
+        return rest.first.map(isBlank) == true ? rest.drop(while: isBlank) : line
     }
 }
 
@@ -40,12 +52,11 @@ extension EnvironmentFile {
     /// Reads `NAME=VALUE` and `NAME: VALUE`; with `isRaw`, quotes and `$` have no special meaning.
     static func entries(_ bytes: [UInt8], isRaw: Bool) throws(DocumentProblem) -> [Entry] {
         if isRaw { return try lines(bytes).map { Entry(name: $0.cut(at: "=").head, value: $0.cut(at: "=").tail) } }
-        let text = try TextDecoder.read(bytes)
+        let text = try TextDecoder.readVerbatim(bytes)
         var rest = text[...]
         var entries: [Entry] = []
-        func isBlank(_ character: Character) -> Bool { character == " " || character == "\t" }
         while true {
-            rest = rest.drop(while: \.isWhitespace)
+            rest = rest.drop { $0.isNewline || isBlank($0) }
             guard !rest.isEmpty else { return entries }
             let start = rest.startIndex
             func problem(_ message: String) -> DocumentProblem {
@@ -53,7 +64,7 @@ extension EnvironmentFile {
                 return DocumentProblem(position: place, path: "", message: message)
             }
             if rest.first != "#" {
-                rest = rest.trimmingPrefix("export ").drop(while: isBlank)
+                rest = withoutPrefix(rest)
                 var entry = Entry(name: String(rest.prefix { $0.isIdentifierCharacter || ".-[]".contains($0) }))
                 rest = rest.dropFirst(entry.name.count).drop(while: isBlank)
                 if rest.first == "=" || rest.first == ":" {

@@ -14,6 +14,14 @@ package enum TextDecoder {
         isNormalizedASCII(bytes) ? String(decoding: bytes, as: UTF8.self) : normalized(try decoded(bytes))
     }
 
+    /// The text with plain line endings and no byte order mark, but otherwise unchanged, as passwords need it.
+    ///
+    /// - Throws: `DocumentProblem` with the position of the first byte that is not valid text.
+    package static func readVerbatim(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
+        let text = String(try decoded(bytes).unicodeScalars.drop { $0 == "\u{FEFF}" })
+        return String(text.map { $0 == "\r\n" || $0 == "\r" ? "\n" : $0 })
+    }
+
     /// Whether the bytes are ASCII without NUL or CR; the loop has no early exit, so that it is vectorised.
     private static func isNormalizedASCII(_ bytes: [UInt8]) -> Bool {
         bytes.reduce(0) { $0 | ($1 == 0 || $1 == UInt8(ascii: "\r") ? 0x80 : $1) } < 0x80
