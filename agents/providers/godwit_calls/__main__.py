@@ -43,6 +43,9 @@ def run(attempt: Attempt, root: Path | None) -> None:
         account = Account(attempt.settings)
         exchange = Exchange(attempt, account)
     except (*FAILURES, ValueError) as error:
+        if "sent" in attempt.status:
+            # It may still run, so it stays open for a later run to follow or stop.
+            sys.exit(describe(error))
         return attempt.record(ended=time.time(), error=describe(error))
     place: Place = (Lambda if attempt.call["place"] == "lambda" else Batch)(attempt, account, exchange)
     try:

@@ -30,6 +30,7 @@ package final class AWSRelay: Sendable {
 
     /// What the program has learned, in `status.json`; times are seconds since 1970.
     struct Status: Decodable, Sendable {
+        var sent: Double?
         var started: Double?
         var ended: Double?
         var exitCode: Int32?
@@ -39,7 +40,11 @@ package final class AWSRelay: Sendable {
         var note: String?
         var warning: String?
 
+        /// Whether the attempt may still run in AWS.
+        var isUnsettled: Bool { sent != nil && ended == nil }
+
         var exit: ClusterModel.ContainerExit {
+            if isUnsettled { return .lost }
             if hasTimedOut == true { return .killed }
             return exitCode.map { .exited(code: $0) } ?? .notStarted(reason: error ?? "")
         }

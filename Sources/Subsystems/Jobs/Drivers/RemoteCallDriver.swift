@@ -113,7 +113,10 @@ import Waiting
             relay.updateLog(of: key, at: moment, isLast: true)
             return relay.status(of: key)
         }
-        if let failure { status.error = failure }
+        if let failure {
+            logger.warning("call.remote.failed", metadata: ["job": "\(key)", "error": "\(failure)"])
+            status.error = failure
+        }
         return status
     }
 
@@ -147,7 +150,8 @@ import Waiting
         }
         guard let host = host as? SystemContainerHost else { return }
         await host.discardInputs(of: job)
-        await host.removeRemoteCall(key)
+        // `cancelOrphanedRemoteCalls` needs the folder to stop the attempt and to delete its files in S3.
+        if !status.isUnsettled { await host.removeRemoteCall(key) }
         if let record = await newestState.job(job), record.specification.isIsolated {
             await bestEffort("count a log", of: key) { try await host.chargeLogs(of: key, to: record.submitter) }
         }
@@ -166,9 +170,16 @@ extension SystemContainerHost {
 }
 
 extension NodeController {
-    /// Stops the attempts in AWS whose calls ended or moved on while this agent was down, and deletes their folders.
+    /// Keeps stopping the attempts in AWS that no driver follows any more, and deleting their folders.
     func cancelOrphanedRemoteCalls() async {
         guard let host = host as? SystemContainerHost, let relay = host.awsRelay else { return }
+        repeat {
+            await cancelOrphans(of: relay, on: host)
+            if relay.offer == nil, await onThread({ relay.keys().isEmpty }) { return }
+        } while (try? await Task.sleep(for: .seconds(60))) != nil
+    }
+
+    private func cancelOrphans(of relay: AWSRelay, on host: SystemContainerHost) async {
         let keys = await onThread { relay.keys() }
         do { try await waitUntil(every: .milliseconds(200)) { keys.isEmpty || fence.mayRun } } catch { return }
         for key in keys where await mirroredJob(key) == nil && !relay.followedKeys.withLock({ $0.contains(key) }) {

@@ -137,6 +137,24 @@ def once(aws: AWS) -> None:
         expect_equal(f"the number of {action}", aws.requests(action) - before, 1)
 
 
+def lost_credentials(aws: AWS) -> None:
+    """An attempt that was sent stays open while its account is unusable, and a later run stops it."""
+    attempt = Attempt(aws, "batch", "echo one; sleep 60")
+    first = attempt.start()
+    eventually("the first line", lambda: attempt.text("stdout"))
+    first.kill()
+    first.wait()
+    request = attempt.text("call.json")
+    call = json.loads(request)
+    call["settings"]["credentials"] = "/absent"
+    (attempt.folder / "call.json").write_text(json.dumps(call))
+    expect_equal("the exit code of aws-call", attempt.start().wait(60), 1)
+    expect("ended" not in json.loads(attempt.text("status.json")), "the attempt counts as ended")
+    (attempt.folder / "call.json").write_text(request)
+    (attempt.folder / "cancel").touch()
+    expect_equal("the error", attempt.finish().get("error"), "it was cancelled")
+
+
 def mistakes(aws: AWS) -> None:
     """A wrong setting ends the attempt with its cause."""
     readable = aws.folder / "readable"
@@ -159,7 +177,7 @@ def main() -> int:
         shell_root(Path(folder, "root"))
         aws = AWS(None, Path(folder, "aws"))
         with aws.running():
-            for check in (results, failures, cancellation, once, mistakes):
+            for check in (results, failures, cancellation, once, lost_credentials, mistakes):
                 if sys.argv[1:] and check.__name__ not in sys.argv:
                     continue
                 try:
