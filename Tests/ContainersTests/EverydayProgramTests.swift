@@ -41,9 +41,13 @@ import Testing
         }
     }
 
-    @Test func `A writable mapping in the place of a read-only one is restored`() async throws {
+    @Test(arguments: [false, true])
+    func `A writable mapping in the place of a read-only one is restored`(isPortable: Bool) async throws {
         try await TestNode.run { node in
-            let first = try await node.runtime.start(node.request("a-1", ["/probe", "remap"]))
+            func request(_ id: String) -> StartRequest {
+                node.request(id, ["/probe", "remap"]) { $0.setup.isPortable = isPortable ? true : nil }
+            }
+            let first = try await node.runtime.start(request("a-1"))
             _ = try await node.line(of: first.id) { $0 == "mapped" }
             // This dump reads the mode of the read-only mapping, which the kernel then caches.
             let folder = try node.memoryFolder()
@@ -52,9 +56,10 @@ import Testing
             try #require(try await node.line(of: first.id) { $0.hasPrefix("count") } == "count 1")
             _ = try await node.runtime.checkpoint(first.id, CheckpointOptions(folder: folder, postDumpAction: .kill))
 
-            let second = try await node.runtime.restore(
-                Containers.RestoreRequest(id: ContainerID(rawValue: "a-2"), image: node.image, folder: folder)
-            )
+            var portable = request("a-2")
+            portable.checkpoint = folder
+            let restore = Containers.RestoreRequest(id: portable.id, image: node.image, folder: folder)
+            let second = try await isPortable ? node.runtime.start(portable) : node.runtime.restore(restore)
             kill(second.process.pid, SIGUSR1)
             #expect(try await node.line(of: second.id) { $0.hasPrefix("count") } == "count 2")
         }

@@ -178,9 +178,20 @@ static void cover_mappings(const char *process, int isCovered) {
     if (isCovered && copy_mappings(place, copy)) call(mount, copy, place, 0, MS_BIND);
 }
 
+/* CRIU reads from /proc/PID/map_files whether a mapped file is writable. The kernel caches that by address, and keeps it when another file is mapped there.
+   A dump with the old mode cannot be restored. Reconfiguring /proc, even without a change, empties the cache. */
+static void forget_mappings(void) {
+    enum { PICK_CLOEXEC = 1, RECONFIGURE = 7 };
+    long proc = call(fspick, AT_FDCWD, "/proc", PICK_CLOEXEC);
+    long error = proc < 0 ? proc : call(fsconfig, proc, RECONFIGURE);
+    if (error < 0) fail(OWN_FAILURE, "godwit-init: cannot refresh ", "/proc", " for CRIU: ", error_text(error));
+    call(close, proc);
+}
+
 /* A restore does not advance the kernel's next number, so the job's new processes would take those that the next restore needs. */
 static void run_criu(char **arguments, char **environment) {
     int status = 127 << 8;
+    forget_mappings();
     each_process(cover_mappings, 1);
     long child = call(clone, SIGCHLD, 0, 0, 0);
     if (child == 0) call(execve, arguments[0], arguments, environment, 0);
