@@ -40,6 +40,17 @@ struct AdmissionChainTests {
         }
     }
 
+    @Test func `An import is refused when no node offers the job's network`() async throws {
+        let text = ControlBench.job("probe", "hostNetwork: true")
+        let job = try DocumentReader().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
+        try await ControlBench.with { control in
+            let failure = await #expect(throws: RPCFailure.self) {
+                _ = try await control.checks.imported(job, as: JobID(rawValue: "a"), at: .epoch, call)
+            }
+            #expect(failure?.message.contains("No node allows") == true)
+        }
+    }
+
     @Test func `An import is refused without the job's secrets`() async throws {
         let text = ControlBench.job("probe", "secrets: [word]")
         let job = try DocumentReader().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")

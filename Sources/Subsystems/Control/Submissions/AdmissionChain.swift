@@ -48,9 +48,11 @@ package struct AdmissionChain: Sendable {
         static let preview = Entry(checks: [.shares], isPlan: true)
 
         /// An imported checkpoint, which brings no attachments or `notify`.
-        static let checkpoint = Entry(checks: [
-            .shares, .secrets, .capabilities, .image, .remoteGPU, .access, .datasets, .volumes,
-        ])
+        ///
+        /// Its isolation stays as it is, because its memory can be restored only into the same namespaces.
+        static let checkpoint = Entry(
+            checks: Check.allCases.filter { ![.attachments, .notifications, .isolation].contains($0) }
+        )
 
         /// A restart.
         ///
