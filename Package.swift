@@ -140,7 +140,7 @@ let layers: [[Target]] = [
                 "Containers",
                 [
                     "JobModel", "ResourceSamples", "AccessRules", "Checkpointing", "CLinux", "LinuxSystem", "YAML",
-                    "Digests", "Tunnels", "FileJournal", "Waiting",
+                    "Digests", "Tunnels", "CFanotify", "FileJournal", "Waiting",
                 ]
             ),
             module("ImageStore", ["Checkpointing", "COpenSSL", "CLZ4", "LinuxSystem", "Digests"]),

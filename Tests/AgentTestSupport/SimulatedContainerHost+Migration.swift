@@ -56,7 +56,8 @@ extension SimulatedContainerHost {
 
     // They have no files.
     func retainedDumpsWithLocks() -> [ContainerKey] { [] }
-    func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool] { [:] }
+    func watchMovedDatabases(of key: ContainerKey, report: @Sendable ([String]) async -> Void) async {}
+    func hasShortenedRead(_ key: ContainerKey) async -> Bool { false }
     func holdsLocks(_ key: ContainerKey) -> Bool { false }
     func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool { false }
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws {}

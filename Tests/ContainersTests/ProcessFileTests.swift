@@ -57,6 +57,35 @@ final class ProcessFileTests {
         #expect((passed == nil) == isRefused)
     }
 
+    @Test(arguments: [false, true])
+    func `A moved database is reported only if it is opened beside its old connection`(isClosed: Bool) async throws {
+        let old = try open("/db", in: .mount)
+        // It keeps the watch alive, and is opened again last.
+        let other = try open("/other", in: .mount)
+        let watch = try ReopenWatch([old, other])
+        if isClosed { _ = fcntl(old.descriptor, F_SETFL, O_RDWR) }
+        let paths = ["/db", "/other"].map { folder.upper + $0 }
+        try SystemThread.start(name: "opener") { for path in paths { _ = try? OwnedDescriptor(opening: path, O_RDWR) } }
+        let reopened = await onThread {
+            watch.wait {
+                [getpid()]
+            } files: { process in
+                [old, other].map {
+                    let flags = fcntl($0.descriptor, F_GETFL)
+                    return ProcessFile(
+                        process: process,
+                        descriptor: $0.descriptor,
+                        path: $0.path,
+                        backing: .mount,
+                        flags: flags,
+                        locks: []
+                    )
+                }
+            }
+        }
+        #expect(reopened == (isClosed ? "/other" : "/db"))
+    }
+
     @Test func `A small locked file in a mount is taken to guard other files`() throws {
         #expect(try open("/pid", in: .mount, content: Array("7\n".utf8)).isLockFile())
         #expect(try !open("/db", in: .mount).isLockFile())

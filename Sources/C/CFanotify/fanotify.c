@@ -51,6 +51,10 @@ int godwit_fanotify_read(int group, struct godwit_file_event *events) {
     return count;
 }
 
+int godwit_fanotify_hold_file(int group, const char *path) {
+    return fanotify_mark(group, FAN_MARK_ADD, FAN_OPEN_PERM, AT_FDCWD, path);
+}
+
 int godwit_fanotify_allow(int group, int descriptor) {
     struct fanotify_response response = {.fd = descriptor, .response = FAN_ALLOW};
     return write(group, &response, sizeof response) < 0 ? -1 : 0;

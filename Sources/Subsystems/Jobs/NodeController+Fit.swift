@@ -11,7 +11,6 @@ extension NodeController {
         let savesSeveralGPUs = job.resources.gpus > 1 && !job.resources.hasUnsavableGPUs
         let gpus =
             savesSeveralGPUs ? "\(job.name) has several GPUs, and may not survive a restore; test a restore early" : nil
-        let shortReads = ShortReads.warning(for: job)
         // Nobody expects checkpoints of a build.
         let losesCheckpoints =
             job.needsHostAccess && job.build == nil || job.hasExtraContainers && !job.type.isDeclarative
@@ -22,7 +21,7 @@ extension NodeController {
             "\(job.name) may get a remote GPU: \($0)"
         }
         let warnings = [
-            cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, shortReads, unwritten,
+            cpuWarning(job, state), network, gpus, losesCheckpoints ? checkpoints : nil, unwritten,
             remoteGPU,
         ]
         .compactMap(\.self)

@@ -102,6 +102,7 @@ extension ContainerRuntime {
     /// Freezes a container until the agent thaws it, even if its shim has already frozen it for lack of memory.
     package func freeze(_ id: ContainerID) async throws {
         let group = try group(of: id)
+        try await waitForCountedCopies(in: id)
         try await memoryReservation(of: id)?.takeOverFreezer { try group.beginFreeze() }
         try await group.freeze()
     }

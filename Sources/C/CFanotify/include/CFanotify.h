@@ -29,6 +29,8 @@ int godwit_fanotify_ignore_mount(int group, int descriptor);
 int godwit_fanotify_watch_file(int group, int descriptor, bool is_watched);
 /* Reads up to GODWIT_EVENT_BATCH events, and returns their number. */
 int godwit_fanotify_read(int group, struct godwit_file_event *events);
+/* Makes every open of one file wait. */
+int godwit_fanotify_hold_file(int group, const char *path);
 int godwit_fanotify_allow(int group, int descriptor);
 /* The flags of the open(2) in which a thread waits; O_RDONLY in any other call. */
 int godwit_pending_open_flags(int thread);

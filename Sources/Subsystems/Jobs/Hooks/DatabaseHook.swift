@@ -1,26 +1,20 @@
 import ClusterState
 import JobModel
 
-/// Warns if a restore has changed the device number of an SQLite database that the job has open.
+/// Puts a job's result in doubt if it opens a second connection to an SQLite database that a restore has moved.
 ///
-/// SQLite identifies a file by device and inode, so a new connection would not coordinate its locks with the process's
-/// existing connections.
+/// SQLite identifies a file by device and inode, and a restore cannot keep the device number. A new connection would
+/// not coordinate its locks with the process's existing connections.
 struct DatabaseHook: JobHook {
     let host: any ContainerHost
 
     func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
-        guard let walModeByPath = await host.checkpoints?.takeMovedDatabases(of: key), !walModeByPath.isEmpty else {
-            return
-        }
-        let text =
-            "An open SQLite database has a new device number. Its connections keep working, but a process that opens "
-            + "another one before it has closed them can lose writes: "
-            + walModeByPath.keys.sorted().prefix(8).joined(separator: ", ")
-        // Without WAL, only overlapping transactions can lose writes, so a note in the history is enough.
-        if walModeByPath.values.contains(true) {
-            await context.warnAboutFiles(text)
-        } else {
-            await context.recordEvent(JobEvent(.warned, String(text.prefix(1000))))
+        guard key.incarnation.rawValue > 1, let checkpoints = host.checkpoints else { return }
+        Task(name: "job.databases") {
+            await checkpoints.watchMovedDatabases(of: key) { paths in
+                let message = "Its connections to an SQLite database from before and after a restore can lose writes"
+                await context.reportDoubt(Doubt(.locks, message, paths: paths))
+            }
         }
     }
 }

@@ -37,8 +37,12 @@ package protocol CheckpointHost: ContainerHost {
     var postCopyBlocker: String? { get }
     /// An additional reason that rules out post-copy for containers with a user namespace; nil if there is none.
     var isolatedPostCopyBlocker: String? { get }
-    /// The open SQLite databases whose device number a restore has changed, and whether each is in WAL mode.
-    func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool]
+    /// Calls `report` before a process reopens an SQLite database whose device number a restore has changed.
+    ///
+    /// Returns after that call, or when no connection from before the restore is left.
+    func watchMovedDatabases(of key: ContainerKey, report: @Sendable ([String]) async -> Void) async
+    /// Whether the freeze of a container has shortened a read that its program will not complete.
+    func hasShortenedRead(_ key: ContainerKey) async -> Bool
     /// Waits until a container's post-copy has completed or failed; nil if it was restored without post-copy.
     func waitForPostCopy(of key: ContainerKey) async -> PostCopyResult?
 }

@@ -41,6 +41,7 @@ extension JobRunner {
             .reportMemoryShortage(job: job, incarnation: record.incarnation, used: used, time: now())
         )
         Task(name: "job.shortage") {
+            await checkFrozenReads(of: status.key)
             await report([command])
             if container?.key == status.key { container?.isReportingMemory = false }
         }

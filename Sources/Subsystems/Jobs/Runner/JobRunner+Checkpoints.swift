@@ -177,7 +177,7 @@ extension JobRunner {
     func setFrozen(_ key: ContainerKey, _ isFrozen: Bool, cpuLimit: VCPUCount?) async {
         guard container?.key == key else { return }
         container?.isFrozen = isFrozen
-        guard !isFrozen else { return }
+        guard !isFrozen else { return await checkFrozenReads(of: key) }
         beginResumingGPUs()
         container?.cpuLimit = cpuLimit
         if let record = await newestState.job(key.job), record.incarnation == key.incarnation { applyLimits(record) }

@@ -35,6 +35,7 @@ extension JobRunner {
         }
         guard status.leaseExpiredAt == nil else { return }
         container?.leaseExpiredAt = now()
+        Task(name: "job.reads") { await checkFrozenReads(of: status.key) }
         logger.warning("container.fenced", metadata: metadata.merging(["reason": "the lease expired"]) { $1 })
     }
 

@@ -30,6 +30,7 @@ extension JobRunner {
         do {
             try await host.setPaused(isPaused, of: key)
             container?.isPaused = isPaused
+            if isPaused { await checkFrozenReads(of: key) }
         } catch {
             logger.warning("container.pause.failed", metadata: ["container": "\(key)", "error": "\(error)"])
             try? await Task.sleep(for: settings.stopRetry)

@@ -28,6 +28,7 @@ struct BlockerSearch {
                 }
             }
             if let blocker = tracingBlocker(of: process) { blockers.append(blocker) }
+            if let blocker = Self.copyBlocker(of: process) { blockers.append(blocker) }
         }
         if !tcpEstablished, let blocker = tcpBlocker(sockets) { blockers.append(blocker) }
         if let blocker = unixSocketBlocker(sockets) { blockers.append(blocker) }
@@ -54,6 +55,16 @@ struct BlockerSearch {
             )
         }
         return nil
+    }
+
+    private static func copyBlocker(of process: Int32) -> CheckpointBlocker? {
+        guard CountedCopy.runs(in: process) else { return nil }
+        return CheckpointBlocker(
+            kind: .countedCopy,
+            process: process,
+            reason: "Process \(process) is a `dd` with `count`, which would copy less after a freeze.",
+            remedy: "Try again when it has ended, or give it `iflag=fullblock`."
+        )
     }
 
     /// Checks whether a debugger or SIGSTOP keeps CRIU from tracing the process (proc_pid_status(5)).

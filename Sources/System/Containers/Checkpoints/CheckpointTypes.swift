@@ -63,7 +63,7 @@ package struct CheckpointDump: Sendable, Equatable {
 package struct CheckpointBlocker: Sendable, Equatable, CustomStringConvertible {
     /// The machine-readable form of `reason`.
     package enum Kind: String, Sendable, Codable {
-        case ioUring, establishedTCP, externalUnixSocket, gpuDevice, debugger, stopped, space
+        case ioUring, establishedTCP, externalUnixSocket, gpuDevice, debugger, stopped, space, countedCopy
     }
 
     package var kind: Kind

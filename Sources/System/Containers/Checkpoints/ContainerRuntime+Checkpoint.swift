@@ -7,7 +7,7 @@ internal import ResourceSamples
 internal import Synchronization
 
 extension ContainerRuntime {
-    /// The pauses between searches while a connection is the only blocker.
+    /// The pauses between searches while all blockers are of kinds that pass quickly.
     private static let connectionRetryDelays: [Duration] = [.milliseconds(200), .milliseconds(600), .seconds(1)]
 
     /// Returns the known blockers for a checkpoint of the container.
@@ -80,9 +80,10 @@ extension ContainerRuntime {
         _ = try await PreservedInodes.find(among: files, in: self.folder(of: id))
         var blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
         // A connection within the job has only one known end while it is being opened or closed, and a `job exec`
-        // command is connected to runc while it starts.
+        // command is connected to runc while it starts. Most copies are short.
+        let passing: [CheckpointBlocker.Kind] = [.establishedTCP, .externalUnixSocket, .countedCopy]
         for delay in Self.connectionRetryDelays
-        where !blockers.isEmpty && blockers.allSatisfy({ [.establishedTCP, .externalUnixSocket].contains($0.kind) }) {
+        where !blockers.isEmpty && blockers.allSatisfy({ passing.contains($0.kind) }) {
             try await Task.sleep(for: delay)
             blockers = try await checkpointBlockers(of: id, tcpEstablished: tcpEstablished)
         }

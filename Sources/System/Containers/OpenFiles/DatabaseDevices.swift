@@ -21,6 +21,15 @@ enum DatabaseDevices {
         guard let bytes = try? FileSystem.read("\(images)/\(name)", limit: 16 << 20) else { return }
         try FileSystem.writePlain(bytes, to: "\(folder.path)/\(name)")
     }
+
+    /// The numbers at the dump by path; empty after the first call, and nil unless a database was open then.
+    fileprivate static func take(from folder: ContainerFolder) throws -> [String: UInt64]? {
+        let path = "\(folder.path)/\(name)"
+        guard FileSystem.exists(path) else { return nil }
+        let bytes = try FileSystem.read(path, limit: 16 << 20)
+        try FileSystem.replace(path, with: "{}")
+        return try JSONDecoder().decode([String: UInt64].self, from: Data(bytes))
+    }
 }
 
 extension ContainerRuntime {
@@ -31,25 +40,32 @@ extension ContainerRuntime {
         try await tryOnThread { try DatabaseDevices.write(files, in: images) }
     }
 
-    /// Returns the open databases whose device number changed in the restore, on the first call only.
+    /// Waits until a process opens a database again whose device number has changed under its earlier connection.
     ///
-    /// Each path maps to whether the database is in WAL mode.
-    package func takeMovedDatabases(of id: ContainerID) async -> [String: Bool] {
-        guard let path = try? "\(folder(of: id).path)/\(DatabaseDevices.name)",
-            let bytes = try? FileSystem.read(path, limit: 16 << 20),
-            let devices = try? JSONDecoder().decode([String: UInt64].self, from: Data(bytes)),
-            let files = try? processFiles(of: id)
-        else { return [:] }
-        bestEffort("remove the list of databases", of: id) { try FileSystem.removeAll(path) }
-        return await onThread {
-            let paths = Set(files.map(\.path))
-            var moved: [String: Bool] = [:]
-            for file in files {
-                guard let oldDevice = devices[file.path], let newDevice = file.status()?.device, newDevice != oldDevice
-                else { continue }
-                moved[file.path] = paths.contains(file.path + "-wal")
+    /// That process waits until `report` returns. `report` is also called if the databases cannot be watched. Returns
+    /// without a call when no such connection is left.
+    package func watchMovedDatabases(of id: ContainerID, report: @Sendable ([String]) async -> Void) async {
+        guard let folder = try? folder(of: id), let devices = try? DatabaseDevices.take(from: folder),
+            let files = try? await tryOnThread({ try self.processFiles(of: id) })
+        else { return }
+        let moved = await onThread {
+            files.filter { file in
+                guard let old = devices[file.path], let new = file.status()?.device else { return file.isMovedDatabase }
+                return old != new || file.isMovedDatabase
             }
-            return moved
         }
+        guard !moved.isEmpty else { return }
+        guard let watch = try? await tryOnThread({ try ReopenWatch(moved) }) else {
+            return await report(Set(moved.map(\.path)).sorted())
+        }
+        let reopened = await onThread {
+            watch.wait {
+                (try? self.ownProcesses(of: id)) ?? []
+            } files: { process in
+                (try? folder.readSpecification()).map { ProcessFile.all(of: [process], $0) } ?? []
+            }
+        }
+        if let reopened { await report([reopened]) }
+        withExtendedLifetime(watch) {}
     }
 }

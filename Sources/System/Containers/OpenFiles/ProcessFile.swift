@@ -108,6 +108,17 @@ struct ProcessFile: Sendable {
         return flags & O_NOFOLLOW != 0 && !isJournalFile && !isTemporary ? .possible : nil
     }
 
+    /// Whether this is a database that was opened before a restore changed its device number.
+    ///
+    /// The mark is `O_NONBLOCK`. It has no effect on a regular file, SQLite never sets it, and it survives checkpoints.
+    var isMovedDatabase: Bool { flags & O_NONBLOCK != 0 && database() == .certain }
+
+    func markAsMovedDatabase() {
+        guard let copy = duplicate() else { return }
+        defer { close(copy) }
+        _ = fcntl(copy, F_SETFL, flags | O_NONBLOCK)
+    }
+
     /// Flushes the process's writes to the file server.
     func flush() throws(SystemError) {
         guard let copy = duplicate() else { return }

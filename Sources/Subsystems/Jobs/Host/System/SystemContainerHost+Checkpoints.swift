@@ -132,9 +132,11 @@ extension SystemContainerHost: CheckpointHost {
         FileSystem.exists(folders.layer)
     }
 
-    package func takeMovedDatabases(of key: ContainerKey) async -> [String: Bool] {
-        await runtime.takeMovedDatabases(of: id(key))
+    package func watchMovedDatabases(of key: ContainerKey, report: @Sendable ([String]) async -> Void) async {
+        await runtime.watchMovedDatabases(of: id(key), report: report)
     }
+
+    package func hasShortenedRead(_ key: ContainerKey) async -> Bool { await runtime.hasShortenedRead(id(key)) }
 
     package func removeFolders(_ folders: CheckpointFolders) async {
         bestEffort("remove a dump folder") { try FileSystem.removeAll(folders.root) }
