@@ -70,6 +70,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
         var held: [ContainerKey: CheckpointFolders] = [:]
         var archived: Set<JobID> = []
         var absent: Set<String> = []
+        var errors: [Step: any Error] = [:]
     }
 
     /// A step that failed because the test said so.
@@ -88,6 +89,9 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
     func fail(_ step: Step, _ reasons: String...) {
         state.withLock { $0.failures[step, default: []] += reasons }
     }
+
+    /// Makes the next call of a step throw this error.
+    func fail(_ step: Step, with error: any Error) { state.withLock { $0.errors[step] = error } }
 
     /// Makes a step fail until it is healed.
     func failAlways(_ step: Step, _ reason: String) { state.withLock { $0.permanentFailures[step] = reason } }
@@ -198,6 +202,7 @@ final class SimulatedContainerHost: MigrationHost, NetworkHost {
             return planned[0]
         }
         if let failure { throw PlantedFailure(description: failure) }
+        if let error = state.withLock({ $0.errors.removeValue(forKey: step) }) { throw error }
     }
 
     func adopt() async throws -> [FoundContainer] {

@@ -1,4 +1,5 @@
 import ClusterState
+import Containers
 import JobModel
 import LinuxSystem
 import Replication
@@ -29,6 +30,23 @@ struct NodeFaultTests {
         try await Bench.wait {
             await bench.advance(1)
             return try await bench.job(id).state == .running && !monitor.hasFaults
+        }
+        #expect(try await bench.job(id).retriesUsed == 0)
+        await bench.stop()
+    }
+
+    @Test(arguments: [Duration.zero, .seconds(3600)]) func aLimitOfTheKernelCostsNoRetry(pause: Duration) async throws {
+        let monitor = KernelLimitMonitor(pause: pause)
+        let bench = try await Bench.started { $0.kernelLimits = monitor }
+        bench.host.fail(.start, with: ContainerError(.kernelLimit, "No more keyrings.", remedy: ""))
+        let id = try await bench.submit()
+        let record = try await bench.until(id, "it is handed back") { $0.waitReason?.code == .kernelLimit }
+        #expect(record.message.contains("No more keyrings"))
+        #expect(monitor.labels.isEmpty == (pause == .zero))
+        #expect(monitor.problems(on: Bench.node).isEmpty == (pause == .zero))
+        try await Bench.wait {
+            await bench.advance(1)
+            return try await bench.job(id).state == (pause == .zero ? .running : .queued)
         }
         #expect(try await bench.job(id).retriesUsed == 0)
         await bench.stop()

@@ -42,6 +42,17 @@ struct MountFaultTests {
         #expect(bench.place(of: 2) == Bench.node(1))
     }
 
+    @Test func jobsAvoidANodeAtALimitOfItsKernel() {
+        var bench = Bench()
+        bench.node(1) { $0.labels = [UnschedulableReason.kernelLimitLabel] }
+        bench.job(1) { _ in }
+        var scheduler = Scheduler()
+        scheduler.sync(to: bench.state, now: Bench.at(1))
+        for command in scheduler.plan() { bench.apply(command) }
+        #expect(bench.place(of: 1) == nil)
+        #expect(bench.state.job(Bench.id(1))?.message.contains("kernel") == true)
+    }
+
     @Test func theMostKeysFitIntoALabel() {
         var bench = Bench()
         bench.node(1) { $0.labels = MountKey.labels(for: (1...MountKey.limit).map { .path("/\($0)") }) }

@@ -353,6 +353,44 @@ int godwit_mapped_namespace(const char *users, const char *groups) {
     return namespace;
 }
 
+struct namespace_writes {
+    int namespace;
+    const char *pairs;
+};
+
+static int write_pairs(void *argument) {
+    const struct namespace_writes *writes = argument;
+    if (setns(writes->namespace, CLONE_NEWUSER) != 0) return errno;
+    for (const char *path = writes->pairs; *path;) {
+        const char *value = path + strlen(path) + 1;
+        // Not the C library's wrappers, which are cancellation points of the thread that this child borrows.
+        int file = (int)syscall(SYS_openat, AT_FDCWD, path, O_WRONLY);
+        if (file < 0 || syscall(SYS_write, file, value, strlen(value)) < 0) return errno;
+        path = value + strlen(value) + 1;
+    }
+    return 0;
+}
+
+int godwit_write_in_user_namespace(int namespace, const char *pairs) {
+    // A process with threads cannot enter a user namespace.
+    _Alignas(16) char stack[32768];
+    struct namespace_writes writes = {namespace, pairs};
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    pid_t child = clone(write_pairs, stack + sizeof stack, CLONE_VM | CLONE_VFORK, &writes);
+    int code = errno, status = 0;
+    if (child > 0) code = waitpid(child, &status, __WALL) < 0 || !WIFEXITED(status) ? ECHILD : WEXITSTATUS(status);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    errno = code;
+    return code == 0 ? 0 : -1;
+}
+
+int godwit_join_new_keyring(void) {
+    enum { JOIN_SESSION_KEYRING = 1 };
+    return (int)syscall(SYS_keyctl, JOIN_SESSION_KEYRING, NULL);
+}
+
 pid_t godwit_hold_namespaces(void) {
     int ends[2], code = 0;
     if (pipe2(ends, O_CLOEXEC) != 0) return -1;

@@ -111,6 +111,8 @@ extension Reason.Code {
     package static let restoreStuck = Self(rawValue: "restoreStuck")
     /// A node lacks a path or volume of a job, which other nodes may have.
     package static let mountMissing = Self(rawValue: "mountMissing")
+    /// A node could not start a container because it has reached a limit of the kernel.
+    package static let kernelLimit = Self(rawValue: "kernelLimit")
     /// A disk of the agent is full, missing or failing.
     package static let storageFailed = Self(rawValue: "storageFailed")
     /// The agent's replica has stopped applying the log.

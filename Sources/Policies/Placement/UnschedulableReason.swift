@@ -45,6 +45,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case batchSystem
     /// The node's disk has no space for another container.
     case fullDisk
+    /// A start on the node has just failed at a limit of the kernel.
+    case kernelLimit
     /// The job's checkpoint is on these other nodes, and cannot be copied.
     case checkpoint([NodeID])
     /// The node cannot restore the job's memory image.
@@ -70,7 +72,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether the blocker can clear by itself, when another job ends or the node returns.
     package var isTransient: Bool {
         switch self {
-        case .absent, .suspect, .fullDisk, .mount, .addresses, .reserved, .exclusive, .siteLimit: true
+        case .absent, .suspect, .fullDisk, .kernelLimit, .mount, .addresses, .reserved, .exclusive, .siteLimit: true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .gpu(let blocker): blocker.isTransient
@@ -112,6 +114,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .takesNoJobs: "takesNoJobs"
         case .batchSystem: "batchSystem"
         case .fullDisk: "diskFull"
+        case .kernelLimit: "kernelLimit"
         case .checkpoint: "checkpoint"
         case .platform(let blocker): blocker.code
         case .vcpus, .pinned, .tooSmall: "vcpus"
@@ -159,6 +162,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .batchSystem: "submits no mirrored jobs (`batch.mirror` on a login node)"
         case .mount(let name): "cannot reach \(name)"
         case .fullDisk: "has a full or missing disk"
+        case .kernelLimit: "has reached a limit of its kernel (`godwit status` names it)"
         case .checkpoint(let holders):
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
         case .platform(let blocker): blocker.text
@@ -206,6 +210,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .batchSystem: "submitting no mirrored jobs (`batch.mirror` on a login node)"
         case .mount(let name): "unable to reach \(name)"
         case .fullDisk: "with a full or missing disk"
+        case .kernelLimit: "at a limit of the kernel"
         case .checkpoint: "without its checkpoint"
         case .platform(let blocker): blocker.summary
         case .allocationEnds: "in an allocation that may end before the job"
@@ -236,6 +241,9 @@ package enum UnschedulableReason: Sendable, Equatable {
 
     /// The label of a node that takes no jobs because its disk is full or its checkpoint disk is missing.
     package static let fullDiskLabel = Label(key: "godwit-disk", value: "full")
+
+    /// The label of a node that takes no jobs because it has reached a limit of the kernel.
+    package static let kernelLimitLabel = Label(key: "godwit-kernel", value: "exhausted")
 
     static func isDiskFull(_ record: NodeRecord) -> Bool { record.label(fullDiskLabel.key) == fullDiskLabel.value }
 
@@ -334,6 +342,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if case .accountSites = denial { return denial }
         // This applies even to a job that names the node.
         if isDiskFull(record) { return .fullDisk }
+        if record.labels.contains(kernelLimitLabel) { return .kernelLimit }
         if let mount = job.mounts(among: MountKey.unavailable(by: record.labels)).first {
             return .mount(mount.name)
         }

@@ -21,7 +21,7 @@ struct Godwitd: AsyncParsableCommand {
         version: productVersion,
         subcommands: [
             InitCommand.self, JoinCommand.self, RunCommand.self, ConfigCommand.self, DoctorCommand.self,
-            RecoverCommand.self, RestoreCommand.self, TestProviderCommand.self,
+            RaiseLimitsCommand.self, RecoverCommand.self, RestoreCommand.self, TestProviderCommand.self,
         ]
     )
 
@@ -133,6 +133,25 @@ struct ConfigCommand: AsyncParsableCommand {
         func run() async throws {
             try await AgentProgram.exitOnFailure { try await AgentProgram.checkConfiguration(path: file) }
         }
+    }
+}
+
+/// `godwitd raise-limits`.
+struct RaiseLimitsCommand: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "raise-limits",
+        abstract: "Raise the kernel's limits that are too low for limits.containers.",
+        discussion: """
+            The agent's systemd service runs this before each start. It prints each sysctl that it changes, and lowers \
+            none. The changes last until the machine restarts.
+            """
+    )
+
+    @Option(name: .long, help: "The configuration file (YAML or JSON).")
+    var config = AgentProgram.defaultConfigurationPath
+
+    func run() async throws {
+        try await AgentProgram.exitOnFailure { try AgentProgram.raiseLimits(configurationPath: config) }
     }
 }
 

@@ -68,6 +68,22 @@ package enum AgentProgram {
         }
     }
 
+    /// Raises the sysctls that are too low for `limits.containers`, and prints each change.
+    package static func raiseLimits(configurationPath: String) throws {
+        let path = FileSystem.exists(configurationPath) ? configurationPath : nil
+        let containers = try readConfiguration(path: path, role: .worker).limits.containers
+        var failures: [String] = []
+        for setting in KernelQuotas.tooLow(for: containers) {
+            do throws(SystemError) {
+                try KernelQuotas.apply(setting)
+                write("\(setting.name) = \(setting.value)\n")
+            } catch { failures.append("\(setting.name) (\(error.reason))") }
+        }
+        guard failures.isEmpty else {
+            throw Failure("cannot raise \(failures.joined(separator: ", ")); run this as root, outside any container")
+        }
+    }
+
     static func capabilities(_ configuration: AgentConfiguration) async -> [PrerequisiteReport] {
         var commonReports = await probe(configuration).result.prerequisites + gpuCheckpointCapability()
         if configuration.acme.server != nil { commonReports.append(Lego.prerequisiteReport) }
@@ -101,6 +117,7 @@ package enum AgentProgram {
         result.prerequisites.append(await ContainerBridge.prerequisiteReport(configuration.network.bridge))
         if Privileges.current.isRoot {
             result.prerequisites.append(UserNamespace.prerequisiteReport(in: configuration.folders.state))
+            result.prerequisites.append(KernelQuotas.prerequisiteReport(for: configuration.limits.containers))
             if let criu = result.facts.criu, criu.hasLazyPages {
                 result.prerequisites.append(UserfaultDevice.prerequisiteReport(criu: criu.tool.path))
             }

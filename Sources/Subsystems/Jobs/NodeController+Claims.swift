@@ -205,6 +205,9 @@ extension NodeController {
             let wait = WaitReason.fullDisk(node, problem: problem)
             return (wait.reason, wait.message)
         }
+        if let problem = settings.kernelLimits.problem {
+            return (Reason(.kernelLimit, node: node), "Waits. \(problem)")
+        }
         let claims = claims
         guard claims.count < settings.containerLimit else {
             let others = claims.count == 1 ? "1 job has a container" : "\(claims.count) jobs have containers"

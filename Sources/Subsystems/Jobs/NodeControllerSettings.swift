@@ -45,6 +45,8 @@ package struct NodeControllerSettings: Sendable {
     package var diskProblem: @Sendable () -> String? = { nil }
     /// Tracks hung and missing mounts.
     package var mounts = MountMonitor()
+    /// Tracks starts that failed at a limit of the kernel.
+    package var kernelLimits = KernelLimitMonitor()
     /// What the node's packet filter enforces at present.
     package let firewall = AppliedFirewall()
     /// The crashes of earlier agents.

@@ -11,6 +11,8 @@ package struct ContainerError: Error, Equatable, Sendable, CustomStringConvertib
         case imageInvalid
         /// No space left where images, containers or checkpoints are kept.
         case diskFull
+        /// The node has reached a limit of the kernel, such as that of namespaces.
+        case kernelLimit
         /// The program that the container is to run is not in the image, or cannot be executed.
         case programInvalid
         /// The user, working directory, a mount or the environment is invalid for this image or node.

@@ -169,12 +169,14 @@ extension ContainerRuntime {
             inherited = files.descriptors
             folder += ContainerCommand.sshSuffix
         }
+        if foregroundEngine == nil { process.addSharedLimits() }
         let document = try JSONEncoder().encode(process)
         let execArguments =
             ["exec", "--process", folder + "/process.json", "--pid-file", folder + "/pid"]
             + (inherited.isEmpty ? [] : ["--preserve-fds", "\(inherited.count)"]) + [id.rawValue]
         var command = ProgramCommand.tool(runc.path, ["--root", configuration.runcRoot] + execArguments)
             .withStandardUmask
+        command.hasOwnKeyring = makesKeyrings
         let program = try withErrorContext("starting a program in the container") { () throws(SystemError) in
             try FileSystem.createFolder(folder, mode: 0o700)
             try FileSystem.writePlain(Array(document), to: folder + "/process.json")

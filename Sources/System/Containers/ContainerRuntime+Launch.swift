@@ -10,6 +10,11 @@ extension ContainerRuntime {
         case restore
     }
 
+    /// Whether the agent gives each call of runc that enters a container a session keyring of its own.
+    ///
+    /// Root may own a million of them.
+    var makesKeyrings: Bool { Privileges.current.isRoot && foregroundEngine == nil }
+
     /// Starts the shim and waits for its report; `verb` is runc's subcommand, or a foreground engine's whole command.
     ///
     /// `jobCgroup` is the parent of the cgroups of a job with several containers, which an expired lease freezes.
@@ -30,6 +35,8 @@ extension ContainerRuntime {
             [runc.path] + runcArguments(log: folder.runtimeLog, root: FileSystem.exists(stagedRoot) ? stagedRoot : nil)
             + verb
             + ["--pid-file", "init.pid", "--bundle", bundle, id.rawValue]
+        // runc would count the keyring against the container's root, whose quota all isolated containers share.
+        if case .start = operation, makesKeyrings { command.insert("--no-new-keyring", at: command.count - 1) }
         if case .restore = operation, case let variables = jobUserVariables(of: id), !variables.isEmpty {
             command = ["/usr/bin/env"] + variables + command
         }
@@ -59,13 +66,14 @@ extension ContainerRuntime {
         }
         let timeout =
             if case .restore = operation { configuration.checkpointTimeout } else { configuration.startTimeout }
-        let shim = shim
+        var program = ProgramCommand(shim, [folder.path], environment: ["PATH=\(searchPath)"], startsSession: true)
+        program.hasOwnKeyring = makesKeyrings
         let text = lines.joined(separator: "\n") + "\n"
         let spawned: (pid: Int32, report: Int32) = try withErrorContext("starting the shim") { () throws(SystemError) in
             try FileSystem.writePlain(Array(text.utf8), to: folder.shimSpecification)
             return try OwnedDescriptor.pipe().take { (reading, writing) throws(SystemError) in
                 let pid = try ProcessRunner.spawn(
-                    ProgramCommand(shim, [folder.path], environment: ["PATH=\(searchPath)"], startsSession: true),
+                    program,
                     inherited: [writing.rawValue] + (fetch.map { [$0.socket] } ?? [])
                 )
                 return (pid, reading.release())
@@ -79,6 +87,9 @@ extension ContainerRuntime {
         if fields.count >= 3, fields[0] == "running", let pid = Int32(fields[1]), let ticks = UInt64(fields[2]) {
             let identity = ProcessIdentity(pid: pid, startTicks: ticks, boot: Machine.bootID)
             watch(id, folder)
+            if Privileges.current.isRoot {
+                bestEffort("limit a user namespace", of: id) { try KernelQuotas.limitUserNamespace(of: identity) }
+            }
             return RunningContainer(
                 id: id,
                 process: identity,

@@ -103,6 +103,7 @@ package final class ContainerRuntime: Sendable {
             throw error
         } catch {
             let folder = try folder(of: id)
+            let error = KernelShortage.explaining(error, runtimeLog: folder.runtimeLog)
             // A separate task, so that the cancellation of a start does not cut its cleanup short.
             await Task(name: "container.cleanup") { await self.removeFailed(id, folder) }.value
             if let error = error as? SystemError { throw ContainerError(error, while: "starting the container") }

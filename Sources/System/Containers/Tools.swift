@@ -39,12 +39,14 @@ struct Tool: Sendable {
         environment: [String] = ProcessRunner.toolEnvironment,
         input: String = "",
         forContainers: Bool = false,
+        hasOwnKeyring: Bool = false,
         sandbox: WriteSandbox? = nil,
         mayConnect: (@Sendable (String, UInt16) -> Bool)? = nil,
         timeout: Duration
     ) async throws -> ProgramResult {
         let words = launcher + [path] + arguments
-        let command = ProgramCommand(words[0], Array(words.dropFirst()), environment: environment)
+        var command = ProgramCommand(words[0], Array(words.dropFirst()), environment: environment)
+        command.hasOwnKeyring = hasOwnKeyring
         let result: ProgramResult
         do {
             result = try await ProcessRunner.run(

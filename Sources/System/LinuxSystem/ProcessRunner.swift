@@ -14,6 +14,8 @@ package struct ProgramCommand: Sendable, Equatable {
     package var workingDirectory: String?
     /// Whether the program starts a new session, so that it outlives this process's terminal and service.
     package var startsSession: Bool
+    /// Whether the program gets an empty session keyring, and so cannot use this process's keys.
+    package var hasOwnKeyring = false
 
     package init(
         _ program: String,
@@ -71,6 +73,19 @@ package enum ProcessRunner {
         standardError: Int32? = nil,
         inherited: [Int32] = []
     ) throws(SystemError) -> Int32 {
+        if command.hasOwnKeyring {
+            return try withNewKeyring {
+                var command = command
+                command.hasOwnKeyring = false
+                return try spawn(
+                    command,
+                    standardInput: standardInput,
+                    standardOutput: standardOutput,
+                    standardError: standardError,
+                    inherited: inherited
+                )
+            }
+        }
         let path = try executable(command)
         let null = try OwnedDescriptor(opening: "/dev/null", O_RDWR)
         let sources = [standardInput, standardOutput, standardError].map { $0 ?? null.rawValue } + inherited
@@ -124,6 +139,19 @@ package enum ProcessRunner {
             throw SystemError("start", path + folder, code: failure)
         }
         return pid
+    }
+
+    /// Runs `start` on a thread with a new session keyring, which its child inherits.
+    private static func withNewKeyring(_ start: @escaping @Sendable () throws -> Int32) throws(SystemError) -> Int32 {
+        do {
+            return try SystemThread.runOnDisposable(name: "godwit-spawn") {
+                // Where the kernel or a seccomp filter refuses the call, the child cannot reach any keys either.
+                guard godwit_join_new_keyring() >= 0 || errno == ENOSYS || errno == EPERM else {
+                    throw SystemError.last("make", "a session keyring")
+                }
+                return try start()
+            }
+        } catch { throw error as? SystemError ?? SystemError("start", "a thread", code: EAGAIN) }
     }
 
     /// Runs a program of `PATH` with this process's terminal, and waits for it on the calling thread.

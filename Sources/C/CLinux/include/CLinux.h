@@ -189,6 +189,14 @@ int godwit_unmount(const char *_Nonnull target, int flags);
 /// Makes a user namespace with these maps of user and group IDs (user_namespaces(7)), and gives a descriptor of it.
 int godwit_mapped_namespace(const char *_Nonnull users, const char *_Nonnull groups);
 
+/// Writes files as a member of a user namespace, which decides what the files in /proc/sys/user stand for.
+///
+/// `pairs` has a path and its content in turn, each ending with a null byte, and then an empty string.
+int godwit_write_in_user_namespace(int namespace, const char *_Nonnull pairs);
+
+/// Gives the calling thread a new, empty session keyring (session-keyring(7)).
+int godwit_join_new_keyring(void);
+
 /// Forks a child that waits in a new user and mount namespace until it is killed; for a process with one thread.
 pid_t godwit_hold_namespaces(void);
 /// Enters the user and mount namespace of a process, both or neither; for a process with one thread; Linux 5.8.

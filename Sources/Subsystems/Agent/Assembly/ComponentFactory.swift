@@ -158,7 +158,7 @@ struct ComponentFactory: Sendable {
                 keeper.labels + machineLabels + permissionLabels
                     + (dependencies.proxy?.isEnabled == true ? [NodeRecord.ingressLabel] : [])
                     + (dependencies.host.mirroring?.isEnabled == true ? [NodeRecord.mirrorLabel] : [])
-                    + missing + node.mounts.labels
+                    + missing + node.mounts.labels + node.kernelLimits.labels
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
                     + (dependencies.fileServices.nodeFiles?.keptOutputProblem == nil

@@ -47,6 +47,7 @@ package struct AgentProblems: Sendable {
         }
         problems += await subsystemProblems()
         problems += controller.settings.mounts.problems(on: node.node)
+        problems += controller.settings.kernelLimits.problems(on: node.node)
         for missing in node.currentCapabilities where !missing.isPresent && missing.isRequired {
             let restart =
                 node.recheckPrerequisites().contains { $0.name == missing.name } ? "" : " Then restart the agent."

@@ -7,6 +7,8 @@ import Metrics
 import Telemetry
 import Transport
 
+import struct Containers.ContainerError
+
 /// How a container ended, as its driver reports it.
 struct ContainerEnd: Sendable {
     var exit: ContainerExit
@@ -70,6 +72,9 @@ extension ContainerBasedDriver {
             await startFailed(key, nodeFault: fault.code, "\(fault)")
         } catch let other as OtherFolder {
             await startFailed(key, nodeFault: runner.reportFault(other, of: record).code, "\(other)")
+        } catch let error as ContainerError where error.code == .kernelLimit {
+            settings.kernelLimits.record("\(error)")
+            await startFailed(key, nodeFault: .kernelLimit, "\(error)")
         } catch is StepFiles.FilesLost {
             await startFailed(key, .lost)
         } catch is StartFenced {

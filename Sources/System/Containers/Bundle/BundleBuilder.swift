@@ -276,7 +276,6 @@ struct BundleBuilder {
         let period: UInt64 = 100_000
         let sharesPerVCPU = 1024.0
         let maximumShares = 262_144.0
-        let pidMaxLimit: Int64 = 4_194_304
         return .init(
             devices: devices.rules,
             // Forbid swap: it would keep a job alive above its memory request, and slow down the whole node.
@@ -286,8 +285,8 @@ struct BundleBuilder {
                 quota: request.cpuLimit.map { Int64(max(1000, ($0.rawValue * Double(period)).rounded())) },
                 period: request.cpuLimit.map { _ in period }
             ),
-            // The kernel refuses more than PID_MAX_LIMIT.
-            pids: .init(limit: min(Int64(processLimit), pidMaxLimit))
+            // Whatever the job asks for, it leaves half of the machine's process IDs to others.
+            pids: .init(limit: Int64(min(processLimit, KernelQuotas.processCapacity / 2)))
         )
     }
 
@@ -305,7 +304,8 @@ struct BundleBuilder {
                 destination: "/dev/pts",
                 type: "devpts",
                 source: "devpts",
-                options: ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"]
+                // By default, all containers together have 3,072 pseudoterminals.
+                options: ["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5", "max=768"]
             ),
             // /dev/shm defaults to the size of the memory limit, which it counts against. Frameworks that share memory
             // between processes need that much.

@@ -203,6 +203,7 @@ extension ContainerRuntime {
             ["-c", script, "sh", held.get().path, "/proc/\(first)/fd", runc.path, "--root", configuration.runcRoot]
                 + ["exec", "--preserve-fds", "3", "--process", work + "/process.json", id.rawValue],
             forContainers: true,
+            hasOwnKeyring: makesKeyrings,
             timeout: configuration.checkpointTimeout
         )
         withExtendedLifetime(held) {}

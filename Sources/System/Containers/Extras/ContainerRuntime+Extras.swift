@@ -23,7 +23,9 @@ extension ContainerRuntime {
         let cgroup = try jobCgroup(of: request.id)
         try cgroup.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
         bestEffort("limit the processes", of: request.id) {
-            try cgroup.setProcessLimit(request.processLimit + Self.processAllowance)
+            try cgroup.setProcessLimit(
+                min(request.processLimit + Self.processAllowance, KernelQuotas.processCapacity / 2)
+            )
         }
         try FileSystem.writePlain([], to: folder(of: request.id).waitMarker)
     }

@@ -30,7 +30,8 @@ extension ContainerRuntime {
     func layerMapIfSupported() throws -> IDMap? {
         do throws(SystemError) { return try layerMap() } catch {
             if error.meansNoUserNamespaces { return nil }
-            throw ContainerError(error, while: "preparing the container's user namespace")
+            throw KernelShortage.error(in: "\(error)")
+                ?? ContainerError(error, while: "preparing the container's user namespace")
         }
     }
 
@@ -69,6 +70,7 @@ extension ContainerRuntime {
             on: sources,
             isRestore: isRestore || specification.isPortable
         )
+        if !isRestore { staged.process.addSharedLimits() }
         if specification.hasUserNamespace || !Privileges.current.isRoot {
             // In a user namespace runc cannot clear a source's `noexec` flag.
             for (index, mount) in staged.mounts.enumerated() where mount.type == "bind" && Mounts.isNoExec(mount.source)
