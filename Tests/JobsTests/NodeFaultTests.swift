@@ -102,6 +102,12 @@ struct NodeFaultTests {
         await bench.stop()
     }
 
+    @Test func aDiskIsFullBelowItsReserve() {
+        let reserve = DiskUse(bytes: 2 << 30, files: 0)
+        let disk = StateDisk(folder: "/state", reserve: reserve, available: { _ in .gibibytes(1) })
+        #expect(disk.problem()?.contains("is full") == true)
+    }
+
     @Test func aLackOfInodesIsNamed() {
         let disk = StateDisk(folder: "/state", available: { _ in .gibibytes(1) }, freeInodes: { _ in 3 })
         #expect(disk.problem()?.contains("out of inodes (3 free") == true)

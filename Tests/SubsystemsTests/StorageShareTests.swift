@@ -21,6 +21,13 @@ struct StorageShareTests {
         #expect(refusal(first, of: 0, free: DiskUse(bytes: 500, files: 109))?.contains("too many files") == true)
     }
 
+    @Test(arguments: [DiskUse(bytes: 40, files: 410), DiskUse(bytes: 500, files: 2)])
+    func `A disk that something else has filled is not blamed on the user`(free: DiskUse) {
+        let share = StorageShare(stored: DiskUse(bytes: 1, files: 1), free: free, reserve: reserve, at: start)
+        #expect(refusal(share, of: 0, free: free)?.hasPrefix("the disk is full") == true)
+        #expect(refusal(share, of: 0, free: free)?.contains("must stay free") == true)
+    }
+
     @Test func `A share is measured again when it is old, or half of its headroom is used`() {
         let share = StorageShare(stored: .zero, free: DiskUse(bytes: 500, files: 410), reserve: reserve, at: start)
         #expect(share.isCurrent(free: DiskUse(bytes: 350, files: 410), at: start))

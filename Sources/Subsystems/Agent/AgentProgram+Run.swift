@@ -88,7 +88,10 @@ extension AgentProgram {
             startedAt: .now
         )
         facts.owner = bundle.identity.owner
-        facts.recheckPrerequisites = { [NodeProbe.stateSpace(in: configuration.folders.state)] }
+        facts.recheckPrerequisites = { [state = configuration.folders.state] in
+            [NodeProbe.stateSpace(in: state)]
+                + (Privileges.current.isRoot ? [UserNamespace.prerequisiteReport(in: state)] : [])
+        }
         let cgroups = Privileges.current.isRoot ? try? CgroupHierarchy.detect() : nil
         let inventory = GPUInventory(limitsCgroup: cgroups?.unifiedMountPoint.map { $0 + configuration.cgroup.parent })
         let monitor = await ResourceMonitor(inventory: inventory)

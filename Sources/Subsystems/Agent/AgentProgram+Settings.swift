@@ -96,7 +96,10 @@ extension AgentProgram {
         settings.hostAccess.devices = configuration.limits.devices
         settings.hostAccess.allowsNetwork = configuration.limits.hostNetwork
         settings.hostAccess.allowsNesting = configuration.limits.nestedContainers && Privileges.current.isRoot
-        let disk = StateDisk(folder: configuration.folders.state)
+        let disk = StateDisk(
+            folder: configuration.folders.state,
+            reserve: (try? FileSystem.space(at: configuration.folders.state).reserve) ?? .zero
+        )
         settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.freeSpace
         settings.diskProblem = { disk.problem() }
         settings.physicalMemory = slice == nil ? nil : memory

@@ -78,7 +78,9 @@ extension FileService {
             let free = space.free - DiskUse(bytes: 0, files: additionalUse.files)
             guard (space.free - space.reserve).covers(additionalUse) else {
                 throw FileProblem(
-                    "\(space.available) and \(space.freeFiles) inodes are free in \(folder), too little for "
+                    "\(space.available) and \(space.freeFiles) inodes are free in \(folder); "
+                        + "\(ByteCount.bytes(space.reserve.bytes)) and \(space.reserve.files) inodes must stay free, "
+                        + "which leaves too little for "
                         + "\(ByteCount.bytes(additionalUse.bytes)) more; remove versions, or free disk space on that node"
                 )
             }

@@ -125,7 +125,8 @@ package final class FileStore: Sendable {
         let free = space.available
         guard byteCount > (free - reserve).rawValue else { return }
         throw FileProblem(
-            "\(free) are free in \(folder), too little for \(ByteCount.bytes(byteCount)) more; free disk space on that node"
+            "\(free) are free in \(folder) and \(reserve) must stay free, which leaves too little for "
+                + "\(ByteCount.bytes(byteCount)) more; free disk space on that node"
         )
     }
 

@@ -13,11 +13,13 @@ struct StorageShare: Sendable {
     let floor: DiskUse
     /// The space that the user could still use at the time of the measurement.
     private let headroom: DiskUse
+    private let reserve: DiskUse
     private let measuredAt: ContinuousClock.Instant
 
     init(stored: DiskUse, free: DiskUse, reserve: DiskUse, at time: ContinuousClock.Instant) {
         floor = reserve + (stored + free - reserve) / 4
         headroom = free - floor
+        self.reserve = reserve
         measuredAt = time
     }
 
@@ -30,6 +32,14 @@ struct StorageShare: Sendable {
     func refusal(of byteCount: Int64, by user: UserID, free: DiskUse) -> String? {
         let remaining = free - floor
         guard byteCount > remaining.bytes || remaining.files < 0 else { return nil }
+        // A user's own files never reach the reserve.
+        guard free.covers(reserve) else {
+            let (left, kept) =
+                free.files < reserve.files
+                ? ("\(free.files) inodes", "\(reserve.files)")
+                : ("\(ByteCount.bytes(free.bytes))", "\(ByteCount.bytes(reserve.bytes))")
+            return "the disk is full: \(left) are free, and \(kept) must stay free. An administrator must free space"
+        }
         let problem =
             remaining.files < 0
             ? "has too many files on this node"

@@ -37,6 +37,10 @@ extension JobEvent {
         Self(.warned, reason: Reason(code, node: node), "It could not be started on node \(node): \(problem)")
     }
 
+    static func lostToFullDisk(on node: NodeID) -> Self {
+        Self(.warned, reason: Reason(.diskFull, node: node), "The disk of node \(node) is full, and not because of this job.")
+    }
+
     static func processesKilled(_ shortage: OOMKills) -> Self {
         Self(.warned, code: "processesKilled", node: shortage.node, shortage.message)
     }

@@ -44,8 +44,6 @@ struct ContainerFolder: Sendable, Equatable {
     var postCopyMarker: String { "\(path)/pages" }
     /// Holds the CPU time that the restore consumed in the container's cgroup, in nanoseconds.
     var restoreTime: String { "\(path)/restore-time" }
-    /// A marker that exists if the container was killed for excessive disk use.
-    var diskExcessMarker: String { "\(path)/disk-excess" }
     /// The limits and readings that agent and shim exchange when there is no cgroup; see ``ProcessTree``.
     var controlFile: String { "\(path)/control" }
     /// `/dev/shm` of a ``PortableContainer``.
@@ -277,7 +275,7 @@ struct ContainerFolder: Sendable, Equatable {
         )
         // Shims before 0.5.0 do not record a shutdown, so infer it from SIGTERM in an earlier boot.
         let wasRebooted = cause == .signal(SIGTERM) && readShim().map { $0.boot != Machine.bootID } == true
-        if cause == .signal(SIGKILL) || cause == .code(128 + SIGKILL) { exit.diskExcess = readDiskExcess() }
+        if cause != .code(0) { exit.diskExcess = readDiskExcess() }
         exit.isShutdown = lines["shutdown"]?.first == "yes" || wasRebooted
         return exit
     }

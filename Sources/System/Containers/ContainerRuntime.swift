@@ -124,7 +124,8 @@ package final class ContainerRuntime: Sendable {
         await bestEffort("remove a cgroup", of: id) { try await cgroup(of: id).remove() }
         await bestEffort("remove a network", of: id) { try await removeNetwork(of: id) }
         rootStage(of: id).clear()
-        bestEffort("remove a container's folder", of: id) { try folder.remove() }
+        // The layer of a failed restore can have millions of files.
+        await onThread { _ = bestEffort("remove a container's folder", of: id) { try folder.remove() } }
         watches.withLock { $0[id] = nil }
     }
 
@@ -133,7 +134,7 @@ package final class ContainerRuntime: Sendable {
     /// Waits until the container has ended; returns at once when it has.
     package func exit(of id: ContainerID) async throws -> ContainerExit {
         let folder = try existingFolder(of: id)
-        return await watch(id, folder).value
+        return await blamingExhaustedDisk(for: watch(id, folder).value, of: id, in: folder)
     }
 
     /// The container's exit status; nil if it is running or has been removed.

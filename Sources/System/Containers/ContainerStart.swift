@@ -234,6 +234,6 @@ struct ContainerStart {
             try group.setLimits(weight: request.cpuAllocation, cpu: request.cpuLimit, memory: request.memoryLimit)
             runtime.clearRunMark(of: request.id)
         }
-        runtime.watchDisk(of: request.id, isolation)
+        runtime.watchDisk(of: request.id, isolation, isNew: true)
     }
 }

@@ -56,7 +56,7 @@ package struct AgentProblems: Sendable {
         let atRisk = await jobsAtRisk()
         let state = await replica.state
         if state.access.isEnforced(.privacy),
-            let missingCapability = node.capabilities.first(where: {
+            let missingCapability = node.currentCapabilities.first(where: {
                 $0.name == UserNamespace.prerequisiteName && !$0.isPresent
             })
         {

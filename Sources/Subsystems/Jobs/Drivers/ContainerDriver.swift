@@ -70,6 +70,7 @@ import Waiting
     }
 
     func finish(_ key: ContainerKey, _ end: ContainerEnd) async {
+        if end.exit == .lost, settings.diskProblem() != nil { await recordEvent(.lostToFullDisk(on: node)) }
         let exited = JobCommand.exited(
             job: key.job,
             incarnation: key.incarnation,

@@ -11,6 +11,8 @@ package struct DiskExcess: Sendable, Equatable, Codable {
     package var limit: ByteCount?
     /// The container's number of files; nil unless the disk ran out of inodes.
     package var fileCount: Int64?
+    /// Whether something else had filled the disk, so that the job is not to blame.
+    package var isNodeFault = false
 }
 
 // Enforces the disk limits of isolated containers, as ``DiskMonitor`` decides.
@@ -60,11 +62,14 @@ extension ContainerRuntime {
     }
 
     /// Starts monitoring an isolated container; one task monitors all of them, and ends when none is left.
-    func watchDisk(of id: ContainerID, _ isolation: ContainerIsolation?) {
+    ///
+    /// `isNew` is false for a restored or adopted container, whose files are not growth.
+    func watchDisk(of id: ContainerID, _ isolation: ContainerIsolation?, isNew: Bool = false) {
         guard let isolation else { return }
+        let space = isNew ? try? FileSystem.space(at: configuration.containersFolder) : nil
         disk.withLock { disk in
-            disk.watch.add(id, of: isolation.owner, limit: isolation.diskLimit)
-            disk.inodes.add(id, of: isolation.owner, limit: nil)
+            disk.watch.add(id, of: isolation.owner, limit: isolation.diskLimit, free: space?.available)
+            disk.inodes.add(id, of: isolation.owner, limit: nil, free: space.map { Self.weight($0.freeFiles) })
             guard !disk.isRunning else { return }
             disk.isRunning = true
             Task.detached(name: "container.disk") { [weak self] in
@@ -81,24 +86,30 @@ extension ContainerRuntime {
         }
         guard !containers.isEmpty else { return false }
         guard let space = try? FileSystem.space(at: configuration.containersFolder) else { return true }
-        if space.freeFiles < space.reserve.files { await checkInodes(space) }
-        guard disk.withLock({ $0.watch.isDue(free: space.available, total: space.total, now: .now) }) else {
-            return true
+        let inodes = (free: Self.weight(space.freeFiles), total: Self.weight(space.totalFiles))
+        if space.freeFiles >= space.reserve.files {
+            disk.withLock { $0.inodes.noteRoom(free: inodes.free) }
+        } else if disk.withLock({ $0.inodes.isDue(free: inodes.free, total: inodes.total, now: .now) }) {
+            await checkInodes(space)
         }
-        var uses: [ContainerID: ByteCount] = [:]
-        for id in disk.withLock({ $0.watch.containers }) { uses[id] = try? await diskUse(of: id) }
-        for excess in disk.withLock({ $0.watch.excesses(among: uses, free: space.available, total: space.total) }) {
-            await kill(excess.id, for: DiskExcess(used: excess.used, limit: excess.limit))
+        if disk.withLock({ $0.watch.isDue(free: space.available, total: space.total, now: .now) }) {
+            await checkSpace(space)
         }
         return true
     }
 
-    /// Applies the disk space rules to inodes, by counting each inode as a fixed number of bytes.
-    private func checkInodes(_ space: FileSystem.Space) async {
-        func weight(_ files: Int64) -> ByteCount { .bytes(files * DiskUse.bytesPerFile) }
-        let free = weight(space.freeFiles)
-        let total = weight(space.totalFiles)
-        guard disk.withLock({ $0.inodes.isDue(free: free, total: total, now: .now) }) else { return }
+    /// Measures the containers and kills those in excess; also judges `failed`, a container that has just exited.
+    private func checkSpace(_ space: FileSystem.Space, failed: ContainerID? = nil) async {
+        var uses: [ContainerID: ByteCount] = [:]
+        for id in disk.withLock({ $0.watch.containers }) { uses[id] = try? await diskUse(of: id) }
+        let excesses = disk.withLock { $0.watch.judge(uses, failed: failed, free: space.available, total: space.total) }
+        for excess in excesses {
+            await kill(excess.id, for: DiskExcess(used: excess.used, limit: excess.limit, isNodeFault: excess.isNodeFault))
+        }
+    }
+
+    /// Applies the rules for space to inodes, by counting each inode as a fixed number of bytes.
+    private func checkInodes(_ space: FileSystem.Space, failed: ContainerID? = nil) async {
         var uses: [ContainerID: DiskUse] = [:]
         for id in disk.withLock({ $0.inodes.containers }) {
             guard let layer = try? folder(of: id).upper else { continue }
@@ -106,28 +117,84 @@ extension ContainerRuntime {
             // A count that times out implies very many files, so charge the container with all used inodes.
             uses[id] = await DiskUse.of(paths) ?? DiskUse(bytes: 0, files: space.totalFiles - space.freeFiles)
         }
-        let weights = uses.mapValues { weight($0.files) }
-        for excess in disk.withLock({ $0.inodes.excesses(among: weights, free: free, total: total) }) {
+        let weights = uses.mapValues { Self.weight($0.files) }
+        let excesses = disk.withLock {
+            $0.inodes.judge(weights, failed: failed, free: Self.weight(space.freeFiles), total: Self.weight(space.totalFiles))
+        }
+        for excess in excesses {
             let use = uses[excess.id] ?? .zero
-            await kill(excess.id, for: DiskExcess(used: .bytes(use.bytes), fileCount: use.files))
+            await kill(excess.id, for: DiskExcess(used: .bytes(use.bytes), fileCount: use.files, isNodeFault: excess.isNodeFault))
         }
     }
 
+    private static func weight(_ files: Int64) -> ByteCount { .bytes(files * DiskUse.bytesPerFile) }
+
     private func kill(_ id: ContainerID, for excess: DiskExcess) async {
-        let numbers = [excess.used.rawValue, excess.limit?.rawValue, excess.fileCount]
-        let note = numbers.map { $0.map(String.init) ?? "none" }.joined(separator: " ")
-        // Store the reason as the target of a symlink, which needs no data block and so works on a full disk.
-        bestEffort("record a disk excess", of: id) { try FileSystem.link(folder(of: id).diskExcessMarker, to: note) }
+        bestEffort("record a disk excess", of: id) { try folder(of: id).record(excess) }
+        guard (try? recordedExit(of: id)) == nil else { return }
         await bestEffort("enforce a disk limit", of: id) { try await kill(id) }
+    }
+
+    /// Attributes a program's failure to the disk, if that has no space or no inodes left.
+    ///
+    /// A program can use up the reserve between two checks, and then fails before anybody kills it.
+    func blamingExhaustedDisk(for exit: ContainerExit, of id: ContainerID, in folder: ContainerFolder) async -> ContainerExit {
+        guard exit.cause != .code(0), folder.readRecord()?.isolation != nil,
+            let space = try? FileSystem.space(at: configuration.containersFolder)
+        else { return exit }
+        let lacksInodes = space.freeFiles < min(16, space.reserve.files)
+        if case .code = exit.cause, exit.diskExcess == nil {
+            if lacksInodes {
+                await checkInodes(space, failed: id)
+            } else if space.available.rawValue < min(256 << 10, space.reserve.bytes) {
+                await checkSpace(space, failed: id)
+            }
+        }
+        if lacksInodes {
+            // Keeping the log needs an inode before the layer is deleted.
+            for path in [folder.runtimeLog, folder.criuWork, folder.stagedBundle] { try? FileSystem.removeAll(path) }
+        }
+        var explained = exit
+        explained.diskExcess = folder.readDiskExcess()
+        return explained
+    }
+}
+
+extension DiskMonitor {
+    /// The containers to kill, and the verdict on `failed` unless it is among them.
+    fileprivate mutating func judge(
+        _ uses: [ContainerID: ByteCount],
+        failed: ContainerID?,
+        free: ByteCount,
+        total: ByteCount
+    ) -> [Excess] {
+        excesses(among: uses, free: free, total: total)
+            + [failed.flatMap { verdict(on: $0, free: free, total: total) }].compactMap(\.self)
     }
 }
 
 extension ContainerFolder {
+    private static let excessPrefix = "disk-excess "
+
+    /// Stores the first reason as the new name of a file that has served its purpose, which needs no block or inode.
+    func record(_ excess: DiskExcess) throws {
+        guard readDiskExcess() == nil else { return }
+        let numbers = [excess.used.rawValue, excess.limit?.rawValue, excess.fileCount, excess.isNodeFault ? 1 : 0]
+        let name = Self.excessPrefix + numbers.map { $0.map(String.init) ?? "none" }.joined(separator: " ")
+        try FileSystem.move(shimSpecification, to: "\(path)/\(name)", durably: false)
+    }
+
     /// Why the container was killed for its use of the disk; nil when it was not.
     func readDiskExcess() -> DiskExcess? {
-        guard let numbers = FileSystem.linkTarget(diskExcessMarker)?.split(separator: " ").map({ Int64($0) }),
-            numbers.count == 3, let used = numbers[0]
+        let name = (try? FileSystem.list(path))?.first { $0.hasPrefix(Self.excessPrefix) }
+        guard let numbers = name?.split(separator: " ").dropFirst().map({ Int64($0) }), numbers.count == 4,
+            let used = numbers[0]
         else { return nil }
-        return DiskExcess(used: .bytes(used), limit: numbers[1].map { .bytes($0) }, fileCount: numbers[2])
+        return DiskExcess(
+            used: .bytes(used),
+            limit: numbers[1].map { .bytes($0) },
+            fileCount: numbers[2],
+            isNodeFault: numbers[3] == 1
+        )
     }
 }

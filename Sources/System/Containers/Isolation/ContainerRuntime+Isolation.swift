@@ -154,7 +154,7 @@ extension ContainerRuntime {
 
 extension SystemError {
     /// Whether the error means that user namespaces are permanently unavailable; a limit of 0 namespaces gives ENOSPC.
-    fileprivate var meansNoUserNamespaces: Bool {
+    var meansNoUserNamespaces: Bool {
         [EINVAL, ENOSYS, EPERM, EOPNOTSUPP].contains(code)
             || code == ENOSPC && (try? FileSystem.readLine("/proc/sys/user/max_user_namespaces")) == "0"
     }

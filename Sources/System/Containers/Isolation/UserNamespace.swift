@@ -1,5 +1,7 @@
 package import JobModel
+internal import Glibc
 internal import LinuxSystem
+internal import Synchronization
 
 /// The settings of an isolated container, which has its own network and user namespaces and a disk limit.
 package struct ContainerIsolation: Sendable, Equatable, Codable {
@@ -38,15 +40,27 @@ package enum UserNamespace {
     /// The name of the check that ``prerequisiteReport(in:)`` reports.
     package static let prerequisiteName = "userNamespaces"
 
+    /// The conclusive report for each folder.
+    private static let reports = Mutex<[String: PrerequisiteReport]>([:])
+
     /// Checks whether containers whose layers are in `folder` can have a user namespace.
+    ///
+    /// An error that can pass, such as a full disk, proves nothing. The feature then counts as present, and the next
+    /// call checks again. That is safe, because each start fails on such an error, and never omits the namespace.
     package static func prerequisiteReport(in folder: String) -> PrerequisiteReport {
+        if let known = reports.withLock({ $0[folder] }) { return known }
         var place = folder
         while !FileSystem.exists(place), place != "/" { place = FileSystem.parent(of: place) }
+        let report: PrerequisiteReport
         do throws(SystemError) {
             _ = try makeVerifiedMap(in: place)
-            return .present(prerequisiteName, "IDs from \(firstID) on")
+            report = .present(prerequisiteName, "IDs from \(firstID) on")
         } catch {
-            return .absent(
+            let passing = [ENOSPC, EDQUOT, EROFS, EIO, ENOMEM, EAGAIN, EMFILE, ENFILE]
+            if passing.contains(error.code), !error.meansNoUserNamespaces {
+                return .present(prerequisiteName, "not tested yet; cannot \(error.operation): \(error.reason)")
+            }
+            report = .absent(
                 prerequisiteName,
                 "cannot \(error.operation): \(error.reason)",
                 cost: "With `privacy` enforced, root in users' containers is still root on this node.",
@@ -54,6 +68,8 @@ package enum UserNamespace {
                     + "user.max_user_namespaces above 0."
             )
         }
+        reports.withLock { $0[folder] = report }
+        return report
     }
 
     /// Creates the ID map for container layers, and tests it by mounting an overlay in `folder`.

@@ -351,6 +351,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         isMachineOutOfMemory: Bool = false
     ) -> ClusterModel.ContainerExit {
         if let excess = exit.diskExcess {
+            if excess.isNodeFault { return .lost }
             return .outOfDisk(used: excess.used, limit: excess.limit, fileCount: excess.fileCount)
         }
         if exit.isFenced { return .fenced }
