@@ -17,7 +17,7 @@ let scenarios: [any Scenario.Type] = [
     DayCommands.self, Permissions.self, AllPermissions.self,
     RegistryRequests.self, TrustedImages.self, StoredImages.self, PrivateWork.self, MachineShutdown.self,
     GrowingMemory.self, MemoryBenchmark.self,
-    LeaseLoss.self, NodeFaults.self, SharedFolders.self, MembershipIncidents.self,
+    LeaseLoss.self, NodeFaults.self, SharedFolders.self, LostJournals.self, MembershipIncidents.self,
     WorkerViews.self, ViewsAcrossUpgrade.self, HollowWorkers.self, ScaleBenchmark.self,
     AuditAndUsage.self, Leavers.self, RecordBenchmark.self, TriggerFolders.self, TriggerServers.self,
     MessageQueues.self, QueueAutoscaling.self, QueueBurst.self,

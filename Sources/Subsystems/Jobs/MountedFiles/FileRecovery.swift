@@ -31,7 +31,11 @@ import Replication
         checkpointStore: any CheckpointStore,
         in context: HookContext
     ) {
-        guard plan.specification.comparesFiles, let host = host.fileRollback else { return nil }
+        // Read-only mounts have no journal, but a node with other files there must pass the job on.
+        let job = plan.specification
+        guard job.comparesFiles || !job.mounts.isEmpty && !job.type.servesRequests, let host = host.fileRollback else {
+            return nil
+        }
         self.context = context
         self.host = host
         self.checkpointStore = checkpointStore

@@ -32,7 +32,6 @@ def samples(count: int, lines: int) -> str:
 
 LAMMPS = "lmp -in $SOURCES/melt.lammps -log none -screen none"
 
-# At most two of these may differ after a crash in a mounted folder.
 CORE = (
     Case("xz", "seq 450000 | xz -T1 --block-size=64KiB >>numbers.xz"),
     Case("r", "Rscript $SOURCES/rows.R"),

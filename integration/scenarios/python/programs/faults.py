@@ -43,7 +43,12 @@ def lost_node(cluster: Cluster, trials: list[Trial]) -> None:
     perform(trials, Trial.await_copies)
     victim.kill()
     perform(trials, Trial.lose_power)
+    # The agents share a disk, so take away what a real node could not read.
+    journals = victim.folder / "state/file-journals"
+    hidden = journals.rename(cluster.folder / "lost-journals") if journals.exists() else None
     perform(trials, Trial.judge)
+    if hidden:
+        hidden.rename(journals)
     victim.start()
     eventually("a healthy cluster", lambda: not cluster.ask("status").get("problems"), 120, pause=1)
 

@@ -1,7 +1,6 @@
 """Compares folders byte for byte."""
 
 import hashlib
-import re
 import stat
 from collections.abc import Collection
 from pathlib import Path
@@ -29,9 +28,3 @@ def differences(found: Listing, wanted: Listing) -> dict[str, str]:
         for name in sorted(found | wanted)
         if found.get(name) != wanted.get(name)
     }
-
-
-def are_named(files: Collection[str], warnings: str) -> bool:
-    """A list that is cut off must name at least one of the files."""
-    named = [bool(re.search(rf"/{re.escape(file)}(?![\w/]|\.\w)", warnings)) for file in files]
-    return any(named) if re.search(r"and [\d,]+ more", warnings) else all(named)

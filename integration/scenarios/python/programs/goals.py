@@ -8,21 +8,8 @@ from programs.trial import SEED, Outcome, Trial
 
 
 def is_identical(trial: Trial) -> bool:
-    """A log that two jobs share cannot be put back, so a restored job repeats its lines there."""
-    if trial.outcome == Outcome.WARNED and trial.plan.fault != "migration":
-        return list(trial.differences) == ["shared.log"]
-    return trial.outcome == Outcome.IDENTICAL
-
-
-def is_acceptable(trial: Trial) -> bool:
-    """Where others may write too, a warning can be the best that is possible."""
-    case, place, fault = trial.plan
-    if trial.outcome == Outcome.FAILED_WARNED:
-        return (place, fault) == ("mount", "lost node")
-    # xz does not delete an open input that has come back under another inode number.
-    keeps_input = case.name == "xz-each" and len(trial.differences) == 1 and "as copies" in trial.warnings()
-    may_warn = fault != "migration" and (place == "mount" or case.has_neighbour or keeps_input)
-    return is_identical(trial) or (may_warn and trial.outcome in (Outcome.WARNED, Outcome.RESTARTED))
+    """A restored job repeats its lines in a log that it shares, which its owner has accepted."""
+    return trial.outcome == Outcome.IDENTICAL or (trial.outcome == Outcome.ACCEPTED and trial.plan.fault != "migration")
 
 
 def expect_all(trials: Sequence[Trial], goal: Callable[[Trial], bool]) -> None:
@@ -38,8 +25,7 @@ def expect_all(trials: Sequence[Trial], goal: Callable[[Trial], bool]) -> None:
 
 
 def differing_core(trials: Sequence[Trial]) -> list[str]:
-    same = (Outcome.IDENTICAL, Outcome.RESTARTED)
-    return [str(trial.plan) for trial in trials if trial.plan.case in CORE and trial.outcome not in same]
+    return [str(trial.plan) for trial in trials if trial.plan.case in CORE and not is_identical(trial)]
 
 
 def print_table(trials: Sequence[Trial]) -> None:

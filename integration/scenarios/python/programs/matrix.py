@@ -11,7 +11,7 @@ from cluster import Cluster, Node
 from expectations import eventually, expect, expect_in_time, note
 from programs.cases import CASES
 from programs.faults import PACE, crash, early_crash, inflict, lost_node, migration, perform
-from programs.goals import differing_core, expect_all, is_acceptable, is_identical, print_table
+from programs.goals import expect_all, is_identical, print_table
 from programs.job import Job
 from programs.places import PLACES, SOURCES, Place
 from programs.trial import Plan, Trial
@@ -36,17 +36,16 @@ def plans(fault: str, names: Collection[str] = CASES, places: Collection[str] = 
 
 
 def crashes(cluster: Cluster) -> None:
-    """After a killed container, the files of at most two core trials differ, and a warning names them."""
+    """After a killed container, all files are identical."""
     finished.extend(trials := inflict(cluster, crash, plans("crash")))
-    expect_all(trials, is_acceptable)
-    expect(len(differing_core(trials)) <= 2, f"these differ: {differing_core(trials)}")
+    expect_all(trials, is_identical)
 
 
 def early_crashes(cluster: Cluster) -> None:
     """A job that is killed before its first checkpoint begins anew with the files that it found the first time."""
     names = ("xz", "xz-each", "sqlite-wal", "stdout", "locked")
     finished.extend(trials := inflict(cluster, early_crash, plans("early", names), PACE / 2))
-    expect_all(trials, is_acceptable)
+    expect_all(trials, is_identical)
 
 
 def migrations(cluster: Cluster) -> None:
@@ -56,10 +55,10 @@ def migrations(cluster: Cluster) -> None:
 
 
 def node_loss(cluster: Cluster) -> None:
-    """After a lost node, all files are identical on a volume; in a mount, a warning names those that are not."""
+    """After a lost node, all files are identical, although the next node cannot read that node's journals."""
     finished.extend(trials := inflict(cluster, lost_node, plans("lost node")))
-    expect_all(trials, is_acceptable)
-    gangs = [trial for trial in trials if trial.plan.case.members > 1 and trial.plan.place == "volume"]
+    expect_all(trials, is_identical)
+    gangs = [trial for trial in trials if trial.plan.case.members > 1]
     expect_all(gangs, lambda trial: not trial.warnings())
 
 

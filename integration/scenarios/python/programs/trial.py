@@ -9,13 +9,12 @@ import textwrap
 import threading
 import time
 from collections.abc import Callable, Iterator
-from pathlib import Path
 from typing import Any, NamedTuple
 
 from cluster import Cluster, is_running
 from expectations import Failure, Late, eventually, expect
 from programs.cases import Case
-from programs.folders import are_named, differences
+from programs.folders import differences
 from programs.job import TIMEOUT, Job, send
 from programs.neighbour import Neighbour
 from programs.run import Run, reference
@@ -27,12 +26,9 @@ slots = threading.Semaphore(2)
 
 class Outcome(enum.StrEnum):
     IDENTICAL = "identical"
-    # Identical too, but from the beginning, with a warning.
-    RESTARTED = "restarted"
-    # The files differ, and a warning names them.
-    WARNED = "warned"
-    # The program failed over files that could not be put back.
-    FAILED_WARNED = "failed, warned"
+    # The job has `onConflict: continue`, and only the log that it shares differs, which a warning names.
+    ACCEPTED = "accepted"
+    IN_DOUBT = "IN DOUBT"
     WRONG = "WRONG"
     FAILED = "FAILED"
     STUCK = "STUCK"
@@ -47,11 +43,6 @@ class Plan(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.case.name}/{self.place}/{self.fault}"
-
-
-def is_older(file: Path, moment: float) -> bool:
-    """A missing file counts as changed when its nearest folder was."""
-    return next(path for path in (file, *file.parents) if path.exists()).stat().st_mtime < moment
 
 
 class Trial:
@@ -105,6 +96,9 @@ class Trial:
     def start(self, **keys: Any) -> None:
         if not self.plan.case.gauge:
             keys["resources"] = {"cpuLimit": max(0.01, round(self.reference.work / self.seconds, 2))}
+        if self.plan.case.has_neighbour:
+            # A log that two jobs share cannot be put back.
+            keys["checkpoint"] = {"interval": "6h", "onConflict": "continue"}
         self.run.submit(self.seconds, **keys)
         self.reach(self.first_moment)
         user = self.run.job.container().root.parent.stat().st_uid
@@ -194,31 +188,21 @@ class Trial:
             began, ended = self.run.job.watch("the end of the program", self.run.times)
         except Failure:
             self.summary = self.run.job.summary()
-            if self.summary["state"] != "failed" or not self.warnings():
+            if self.summary.get("stateReason", {}).get("code") != "resultInDoubt":
                 raise
-            self.outcome = Outcome.FAILED_WARNED
+            self.outcome = Outcome.IN_DOUBT
             return
         self.summary = self.run.complete()
         if self.neighbour:
             self.neighbour.check_and_remove()
         self.differences = differences(self.run.files(), self.reference.files)
         if self.differences:
-            self.outcome = Outcome.WARNED if self.is_warned() else Outcome.WRONG
-        elif self.must_continue and began > self.fault_times[0]:
-            expect(self.warnings(), "the program began anew without a warning")
-            self.outcome = Outcome.RESTARTED
+            is_accepted = list(self.differences) == ["shared.log"] and "/shared.log" in self.warnings()
+            self.outcome = Outcome.ACCEPTED if is_accepted else Outcome.WRONG
         else:
+            expect(not self.must_continue or began < self.fault_times[0], "the program began anew")
             self.outcome = Outcome.IDENTICAL if ended > self.fault_times[-1] else Outcome.MISSED
             self.run.place.remove()
-
-    def is_warned(self) -> bool:
-        """No warning can name what a program later makes of files in doubt, such as GROMACS's backups of them."""
-        files = list(self.differences)
-        if (self.plan.place, self.plan.fault) == ("mount", "lost node") and "Check its results" in self.warnings():
-            files = [file for file in files if is_older(self.run.place.folder / file, self.fault_times[-1])]
-            # xz keeps an input whose half-written output exists.
-            files = [file for file in files if f"/{file}.xz" not in self.warnings()]
-        return not files or are_named(files, self.warnings())
 
     def warnings(self) -> str:
         return " ".join(self.summary.get("warnings", []))
