@@ -109,6 +109,28 @@ struct DatasetTests {
         _ = flow.bench.refusal(.job(.submit(next)))
     }
 
+    @Test(arguments: [(revocation, true), (withdrawal, false)])
+    mutating func aCheckpointIsLockedWithoutAGrantAndDeletedByAWithdrawal(command: Command, isKept: Bool) throws {
+        apply(.node(.registerNode(Bench.registration(1))))
+        submit(try job("runs"))
+        try start("runs")
+        flow.bench.checkpoint(at: 1)
+        apply(command)
+        flow.bench.exited(.exited(code: 0), at: 2)
+        #expect(flow.bench.job.keepsCheckpoint == isKept)
+        let continuation = Command.checkpoint(
+            .continueJob(Continuation(job: Bench.id(1), by: Bench.user, time: Self.time))
+        )
+        _ = flow.bench.refusal(continuation)
+        guard isKept else { return }
+        apply(Self.grant)
+        apply(continuation)
+        #expect(flow.bench.job.resumption != nil)
+        try flow.cancel("runs")
+        apply(Self.withdrawal)
+        #expect(!flow.bench.job.keepsCheckpoint)
+    }
+
     @Test mutating func aReaderCanOnlyRead() throws {
         let stolen = Dataset(name: Self.scans, owner: Bench.user, created: Self.time)
         let changes: [DatasetChange] = [

@@ -36,7 +36,7 @@ package struct CopyPlan: Sendable {
         var view = View(state, suspects: suspects, now: now, plan: self)
         guard view.nodes.count > 1 else { return [] }
         var commands: [Command] = []
-        for job in state.jobs(in: .checkpointed) where !job.state.isFinal {
+        for job in state.jobs(in: .checkpointed) where !job.state.isFinal || job.keepsCheckpoint {
             guard commands.count < limit else { break }
             commands += self.commands(for: job, &view)
         }

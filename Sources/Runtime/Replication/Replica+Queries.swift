@@ -5,7 +5,9 @@ import Transport
 
 /// What has become of a job.
 package enum JobFate: String, Sendable, Codable {
-    case live, ended
+    /// The job has not ended, or can be continued from a checkpoint.
+    case live
+    case ended
     /// Neither the state nor the archive has the job.
     case missing
     /// The job may be in a part of the archive that the answering agent has yet to fetch.
@@ -90,5 +92,5 @@ extension Replica {
 }
 
 extension JobRecord {
-    fileprivate var fate: JobFate { state.isFinal ? .ended : .live }
+    fileprivate var fate: JobFate { state.isFinal && !keepsCheckpoint ? .ended : .live }
 }

@@ -175,7 +175,9 @@ extension JobChange {
     /// Whether the job would lose work if this node's files were gone.
     func needsFiles(of node: NodeID) -> Bool {
         guard !record.isReplaceable else { return false }
-        guard record.state == .suspended || (record.state == .queued && record.resumption != nil) else { return false }
+        guard
+            record.state == .suspended || record.keepsCheckpoint || record.state == .queued && record.resumption != nil
+        else { return false }
         let usable = record.goodCheckpoints.filter { $0.completedIterations == record.completedIterations }
         return usable.contains { $0.holders.contains(node) }
             && !usable.contains { entry in nodes.liveHolders(of: entry).contains { $0 != node } }

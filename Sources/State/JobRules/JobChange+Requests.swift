@@ -50,7 +50,10 @@ extension JobChange {
         if !isWaitingWorkspace { try record.requireNotService("restored") }
         try record.requireNotGangMember("restored")
         try record.requireNotMirrored("restored")
-        try requireLive(else: "its checkpoints are deleted. Submit it again.")
+        try requireLive(
+            else: record.keepsCheckpoint
+                ? "continue it with `\(record.continueCommand)`." : "it has no checkpoint. Submit it again."
+        )
         if generation != .beginning { try requireRestorable(generation) }
         switch record.state {
         case .suspended, .queued:

@@ -248,9 +248,9 @@ extension JobChange {
         record.restoreRetry = nil
         record.notBefore = nil
         record.incarnationStarted = nil
+        let finalEvent = keepLastCheckpoint(endingWith: event)
         record.address = nil
-        retireAllCheckpoints()
-        enter(state, event.withFinalSummary(record, at: time))
+        enter(state, finalEvent.withFinalSummary(record, at: time))
         if state == .completed { recordDeadlineOutcome(cpuTime: nil) }
     }
 

@@ -95,7 +95,7 @@ extension JobTable {
         records[id] = record
     }
 
-    /// Fails a job that may not use its datasets, and deletes its checkpoints.
+    /// Fails a job that may not use its datasets.
     ///
     /// A service waits for usable data instead.
     package mutating func deny(

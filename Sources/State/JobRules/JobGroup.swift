@@ -50,9 +50,15 @@ package enum JobGroup: Sendable, Comparable {
     case checkpointed
     /// Jobs with a checkpoint that a node holds, is asked to copy, or has declined to copy.
     case checkpointOn(NodeID)
+    /// Ended jobs that keep a checkpoint, ordered by their end.
+    case keepingCheckpoint
+    /// The children of a parent that keep a checkpoint, or have children that do.
+    case keptChildren(of: JobID)
+    /// Ended jobs that get their address back if they are continued.
+    case withFormerAddress
     /// Live jobs that have or request an address of their own.
     case withOwnAddress
-    /// Live jobs that refer to files by digest, except children that use their parent's files.
+    /// Jobs that refer to files by digest and may still run, except live children that use their parent's files.
     case needingFiles
     /// Live jobs that read or write datasets.
     case usingDatasets
@@ -135,13 +141,14 @@ extension JobRecord {
     ///
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
     var isArchivable: Bool {
-        ended != nil && catalog.isEmpty && pendingNotifications.isEmpty && !isKeptForRetry && flow?.isRetained != true
+        ended != nil && catalog.isEmpty && flow?.hasKeptChildren != true && pendingNotifications.isEmpty
+            && !isKeptForRetry && flow?.isRetained != true
     }
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {
         // Except for function calls, children use the files of their parent, which is in the group already.
-        !state.isFinal && specification.hasFiles && (index == nil || call != nil)
+        (state.isFinal ? keepsCheckpoint : index == nil || call != nil) && specification.hasFiles
             && !specification.files.digests.isEmpty
     }
 
@@ -161,6 +168,7 @@ extension JobRecord {
         if !hasEncryptedFields, !specification.sensitiveFields.isEmpty { groups.append(.unencryptedFields) }
         if !pendingNotifications.isEmpty { groups.append(.withPendingNotifications) }
         if isArchivable { groups.append(role.isSummarizedByParent ? .archivableTasks : .archivable) }
+        groups += keptCheckpointGroups
         guard !state.isFinal else { return groups + [.ended] + endedCallGroups }
         groups += [.live, awaitsFirstPlacement ? .waiting : .active]
         groups += awaitsFirstPlacement ? [.waitingOwned(by: submitter)] : activeGroups

@@ -172,6 +172,10 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var lastGeneration = CheckpointGeneration(rawValue: 0)
     /// The job's own IP address, which it keeps from its first start to its end.
     package internal(set) var address: IPv4Prefix?
+    /// The address that an ended job had, while it keeps a checkpoint.
+    ///
+    /// Stored since state format 12.
+    @BoxedOptional var formerAddress: IPv4Prefix?
     /// The notifications about the job's latest end that were sent or given up.
     var settledNotifications: [JobNotification]?
     /// A warning that has not been mailed yet.

@@ -45,7 +45,7 @@ extension JobTable {
         let problem = addressBlocker(to: record, on: network)
         let address =
             record.address?.address ?? requested.address
-            ?? network.flatMap { freedAddresses.nextAddress(in: $0, used: usedAddresses) }
+            ?? network.flatMap(nextAddress)
         let lease =
             cluster.has(.addressLeases) ? address.flatMap { addressLease(for: record, on: node, freeAddress: $0) } : nil
         let acceptance = try change(job, at: time, in: cluster) { (change) throws(Refusal) in
@@ -62,6 +62,14 @@ extension JobTable {
         }
         if let lease { grant(lease) }
         return acceptance
+    }
+
+    /// The address for a new container; that of a job which may be continued is taken last.
+    private func nextAddress(in network: NodeNetwork) -> IPv4Address? {
+        let used = usedAddresses
+        let former = jobs(in: .withFormerAddress).compactMap(\.formerAddress?.address)
+        return freedAddresses.nextAddress(in: network, used: used.union(former))
+            ?? freedAddresses.nextAddress(in: network, used: used)
     }
 
     /// Gives a service a stable address, unless it has one.

@@ -60,6 +60,7 @@ extension JobTable {
         var acceptance = Acceptance()
         acceptance.pruned = Set(expiredIDs).sorted()
         for id in acceptance.pruned { records[id] = nil }
+        expireKeptCheckpoints(at: time, in: cluster, into: &acceptance)
         return acceptance
     }
 }

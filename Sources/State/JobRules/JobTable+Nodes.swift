@@ -111,8 +111,8 @@ extension JobTable {
         guard dependentJobs.isEmpty || departure.abandonsCheckpoints else {
             throw Refusal(
                 .conflict,
-                "Node \(node) has the only checkpoints of \(Self.names(dependentJobs)). Restore or cancel them first, or "
-                    + "abandon the checkpoints with --force."
+                "Node \(node) has the only checkpoints of \(Self.names(dependentJobs)). Drain it and wait for copies, "
+                    + "delete them with `godwit checkpoint remove`, or abandon them with --force."
             )
         }
     }

@@ -222,7 +222,7 @@ extension JobRecord {
 
     fileprivate func sortKey(in group: JobGroup) -> JobSortKey {
         switch group {
-        case .archivable: JobSortKey(time: ended ?? submitted, id: id)
+        case .archivable, .keepingCheckpoint: JobSortKey(time: ended ?? submitted, id: id)
         case .expiring: JobSortKey(time: latestStart ?? submitted, id: id)
         default: sortKey
         }

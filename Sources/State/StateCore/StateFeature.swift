@@ -158,6 +158,8 @@ package enum StateFeature: Sendable {
 
     /// A job whose result is in doubt fails instead of completing.
     case resultDoubts
+    /// A job that did not complete keeps its last good checkpoint, and can be continued from it.
+    case keptCheckpoints
 
     /// The state version that introduced the feature.
     package var version: Int {
@@ -188,6 +190,7 @@ package enum StateFeature: Sendable {
         case .stacks: 11
         case .activities: 11
         case .renewableTokens, .failureMessages: 11
+        case .keptCheckpoints: 12
         case .resultDoubts: 12
         }
     }

@@ -109,7 +109,8 @@ struct MaintenanceService: Service {
         let releasesMissing = state.isWorkerView && unknown != nil
         await host.releaseImages(
             of: holders.filter {
-                state.job($0)?.state.isFinal ?? (fates[$0] == .ended || releasesMissing && fates[$0] == .missing)
+                state.job($0).map { $0.state.isFinal && !$0.keepsCheckpoint }
+                    ?? (fates[$0] == .ended || releasesMissing && fates[$0] == .missing)
             }
         )
     }

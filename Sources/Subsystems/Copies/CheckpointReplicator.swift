@@ -142,7 +142,7 @@ package actor CheckpointReplicator: CopySource, Service {
                 await self.reconcile(after: jobs)
             } regularly: {
                 await self.reconcile()
-                let mayFetch = await self.replica.state.hasActiveJobsAndCheckpoints
+                let mayFetch = await self.replica.state.mayNeedCopies
                 try? await self.replica.idleBackoff.wait(.seconds(1), wakingOn: mayFetch ? nil : .jobs)
             }
             _ = await (scrubbing, sweeping)
@@ -173,7 +173,7 @@ package actor CheckpointReplicator: CopySource, Service {
     func reconcile() async {
         let state = await replica.state
         var assignedCopies: [(job: JobRecord, entry: CatalogEntry)] = []
-        for job in state.jobs(in: .checkpointOn(node)) where !job.state.isFinal {
+        for job in state.jobs(in: .checkpointOn(node)) {
             for entry in job.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
                 assignedCopies.append((job, entry))
             }
@@ -445,5 +445,12 @@ package actor CheckpointReplicator: CopySource, Service {
 
 extension ClusterState {
     /// A cheap precheck: if it is false, no node needs to fetch a copy.
-    fileprivate var hasActiveJobsAndCheckpoints: Bool { count(of: .active) > 0 && count(of: .checkpointed) > 0 }
+    fileprivate var mayNeedCopies: Bool {
+        count(of: .checkpointed) > 0
+            && (count(of: .active) > 0 || jobs(in: .keepingCheckpoint).contains(where: \.awaitsCopies))
+    }
+}
+
+extension JobRecord {
+    fileprivate var awaitsCopies: Bool { catalog.contains { !$0.wantedCopies.isEmpty } }
 }

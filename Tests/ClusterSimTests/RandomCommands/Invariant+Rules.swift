@@ -4,7 +4,7 @@ import JobModel
 extension Invariant {
     static let all: [Self] = [
         ofCluster, ofJobs, ofChanges, ofPlacement, ofCheckpoints, ofParents, ofData, ofUnknownData, ofVolumeWriters,
-        ofStacks, ofUsers, ofMemory, ofEstimates, ofDoubts,
+        ofKeptCheckpoints, ofStacks, ofUsers, ofMemory, ofEstimates, ofDoubts,
     ]
     .flatMap(
         \.self
@@ -75,7 +75,10 @@ extension Invariant {
                 $0.new.retriesUsed == $0.old?.retriesUsed && $0.new.state != .failed
             }
         },
-        .change("an end is final") { old, new in !old.state.isFinal || new.state == old.state },
+        .cluster("an end is final until a user continues the job") { step in
+            step.acceptance.decisions.contains { $0.decision.reason?.code.rawValue == "continued" }
+                || step.jobs.allSatisfy { $0.old?.state.isFinal != true || $0.new.state == $0.old?.state }
+        },
         .change("only a failed migration returns to an earlier incarnation") { old, new in
             new.incarnation >= old.incarnation
                 || old.state == .migrating && new.incarnation == old.migration?.incarnation
@@ -149,7 +152,6 @@ extension Invariant {
             let generations = job.catalog.map(\.generation)
             return generations == Set(generations).sorted() && generations.allSatisfy { $0 <= job.lastGeneration }
         },
-        .job("an ended job keeps no checkpoint") { job, _ in !job.state.isFinal || job.goodCheckpoints.isEmpty },
         .job("no job resumes from a retiring checkpoint") { job, _ in
             job.resumption.flatMap { job.checkpoint($0.generation) }?.state != .retiring
         },

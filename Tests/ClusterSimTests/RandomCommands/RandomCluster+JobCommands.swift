@@ -148,7 +148,17 @@ extension RandomCluster {
         return anyJob { $0.isOnHold == endsHold }.map { .steer(control, jobs: [$0.id]) }
     }
 
+    private func continuation(of job: JobRecord) -> Continuation {
+        var request = Continuation(job: job.id, by: admin, time: now)
+        if dice.oneIn(2) { request.memory = job.memoryLimit }
+        request.volumes = (try? state.admitVolumes(of: job.specification, for: job.submitter))?.volumes
+        return request
+    }
+
     func checkpointCommand() -> CheckpointCommand? {
+        if dice.oneIn(3), let job = dice.pickIfAny(Array(state.jobs(in: .keepingCheckpoint))) {
+            return .continueJob(continuation(of: job))
+        }
         if dice.oneIn(2), let job = anyJob(preferring: { $0.state == .running || !$0.catalog.isEmpty }) {
             return dice.pick([
                 .requestCheckpoint(job: job.id, stops: dice.oneIn(2), by: admin, time: now),

@@ -310,7 +310,7 @@ struct ScalingPass {
     ///
     /// Copies on other draining machines do not count, because those may stop in the same pass.
     private func needsCheckpoint(_ job: JobRecord, on node: NodeID) -> Bool {
-        guard !job.state.isFinal, job.state == .suspended || job.resumption != nil,
+        guard job.keepsCheckpoint || job.state == .suspended || job.resumption != nil,
             let newest = job.newestGoodCheckpoint
         else {
             return false

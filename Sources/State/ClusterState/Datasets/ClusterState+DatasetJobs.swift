@@ -18,6 +18,11 @@ extension ClusterState {
         case .checkpoint(.importCheckpoint(let imported)):
             guard let submission = imported.submission else { return [] }
             submissions = [submission]
+        case .checkpoint(.continueJob(let request)):
+            if let job = job(request.job), let pinned = job.datasets {
+                try requireAccess(of: job, to: pinned.inputs, at: request.time)
+            }
+            return []
         default: return []
         }
         let first = submissions[0]
@@ -61,7 +66,7 @@ extension ClusterState {
         switch command {
         case .dataset(.manageDataset), .dataset(.expireDatasetGrants), .share, .user, .dataset(.recordImageScan),
             .access(.setImageRule), .access(.removeImageRule), .access(.setAdvisories):
-            jobs(in: .usingDatasets).map(\.id)
+            jobs(in: .usingDatasets).map(\.id) + jobs(in: .keepingCheckpoint).filter { $0.datasets != nil }.map(\.id)
         case .dataset(.createDataset), .dataset(.addDatasetVersion), .dataset(.addDatasetOutput),
             .dataset(.adoptDatasetVersion), .volume(.saveVolume):
             jobs(in: .services).flatMap { jobTable.children(of: $0.id) }
@@ -79,6 +84,13 @@ extension ClusterState {
             }
         } catch {
             jobTable.deny(job, because: error, at: time, in: context, into: &acceptance)
+        }
+        // A checkpoint is only locked while its owner has no grant, but withdrawn data must not stay in it.
+        if job.keepsCheckpoint, job.role.hasOwnLifecycle,
+            let withdrawn = job.datasets?.inputs.first(where: { datasets[$0]?.withdrawalMessage != nil })
+        {
+            let why = "it may contain data of \(withdrawn), which is withdrawn"
+            jobTable.deleteKeptCheckpoint(of: job, because: why, at: time, in: context, into: &acceptance)
         }
         updateScanLock(of: id, at: time, into: &acceptance)
         recordUse(by: job, at: time, into: &acceptance)

@@ -7,9 +7,13 @@ extension ClusterState {
             ? datasets.pruning(sparing: datasetNeeds, at: time) : DatasetPruning()
     }
 
-    /// What live jobs, service versions, schedules and functions read, or would read at their next start.
+    /// What live or continuable jobs, service versions, schedules and functions read, or would read at their next start.
     var datasetNeeds: DatasetNeeds {
         var needs = DatasetNeeds()
+        for job in jobs(in: .keepingCheckpoint) {
+            needs.versions.formUnion(job.datasets?.inputs ?? [])
+            needs.names.formUnion(job.datasets?.inputs.map(\.name) ?? [])
+        }
         visit(.usingDatasets) { job in
             needs.versions.formUnion(job.datasets?.inputs ?? [])
             if let output = job.specification.outputDataset { needs.names.insert(output) }

@@ -52,7 +52,7 @@ extension Command {
     fileprivate func action(on record: JobRecord) -> Activity.Action? {
         switch self {
         case .job(.submit), .flow(.submitTogether): .jobSubmit
-        case .flow(.restartTasks): .jobRestart
+        case .flow(.restartTasks), .checkpoint(.continueJob): .jobRestart
         case .flow(.trigger): .jobTrigger
         case .flow(.cancelRange): .jobCancel
         case .job(.requestCancel): Self.cancellation(of: record)

@@ -5,6 +5,7 @@ extension Command {
     var auditCode: Reason.Code? {
         switch self {
         case .job(.submit), .flow(.submitTogether), .flow(.restartTasks), .flow(.trigger): .jobSubmitted
+        case .checkpoint(.continueJob): .jobSubmitted
         case .job(.requestCancel), .flow(.cancelRange): .jobCancelled
         case .steer, .migration: .jobChanged
         case .checkpoint: .checkpointRequested

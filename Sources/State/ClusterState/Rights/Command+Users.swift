@@ -32,6 +32,7 @@ extension Command {
             .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")
         case .checkpoint(.requestRestore(let job, _, _, _)): .onJob(job, "Asked to restore")
         case .checkpoint(.importCheckpoint(let imported)): .onJob(imported.job, "Imported a checkpoint of")
+        case .checkpoint(.continueJob(let request)): .onJob(request.job, "Continued")
         case .checkpoint(.adoptCheckpoints(let adoption)): .onJob(adoption.job, "Adopted checkpoints of")
         case .checkpoint(.removeCheckpoint(let removal)):
             .onJob(removal.job, "Removed checkpoint \(removal.generation) of")

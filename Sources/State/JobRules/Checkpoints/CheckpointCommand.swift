@@ -56,11 +56,16 @@ package enum CheckpointCommand: SubsystemCommand {
     ///
     /// Requires state format 11.
     indirect case adoptCheckpoints(CheckpointAdoption)
+    /// Continues an ended job from its kept checkpoint.
+    ///
+    /// Requires state format 12.
+    indirect case continueJob(Continuation)
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case requestCheckpoint, requestRestore, importCheckpoint, removeCheckpoint, releaseCheckpoint, restoreFailed
         case beginCheckpoint, checkpointRecorded, checkpointFailed, checkpointDamaged, checkpointRetired, passOver
+        case continueJob
         case barrierReached, stopForShutdown, warnAboutFiles, adoptCheckpoints
     }
 
@@ -71,6 +76,7 @@ package enum CheckpointCommand: SubsystemCommand {
             return max(6, submission.requiredVersion)
         }
         return switch self {
+        case .continueJob: 12
         case .warnAboutFiles, .adoptCheckpoints: 11
         case .restoreFailed(let failure) where failure.code == .checkpointOutdated: 11
         case .barrierReached, .stopForShutdown: 10
@@ -98,6 +104,7 @@ package enum CheckpointCommand: SubsystemCommand {
         case .warnAboutFiles(_, _, let time): time
         case .importCheckpoint(let imported): imported.time
         case .adoptCheckpoints(let adoption): adoption.time
+        case .continueJob(let request): request.time
         case .removeCheckpoint(let removal): removal.time
         case .releaseCheckpoint(let release): release.time
         case .restoreFailed(let failure): failure.time
@@ -121,6 +128,7 @@ extension JobTable {
                 change.acceptFiles(forRestoreOf: generation)
             }
         case .importCheckpoint(let imported): try importCheckpoint(imported, in: cluster)
+        case .continueJob(let request): try continueJob(request, in: cluster)
         case .adoptCheckpoints(let adoption): try adopt(adoption, in: cluster)
         case .removeCheckpoint(let removal):
             try change(removal.job, at: removal.time, in: cluster) { (change) throws(Refusal) in

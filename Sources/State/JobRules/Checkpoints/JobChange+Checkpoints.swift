@@ -40,7 +40,7 @@ extension JobChange {
         entry.runTime = record.clock?.elapsed(at: entry.taken)
         entry.gpuModels = record.specification.resources.checkpointsGPUs ? record.assignment?.gpus?.models : nil
         entry.platform = nodes[entry.node]?.platform
-        // A checkpoint of an earlier iteration, or of a job that has ended, can never be restored.
+        // A checkpoint of an earlier iteration, or one that was aborted by the job's end, is never restored.
         if record.state.isFinal || entry.completedIterations != record.completedIterations { entry.state = .retiring }
         record.catalog.append(entry)
         record.catalog.sort { $0.generation < $1.generation }
@@ -289,11 +289,11 @@ extension JobChange {
     ///
     /// The newest generation that would survive the loss of its node is always kept, and so is a newer one that is
     /// being copied. Otherwise checkpoints that come faster than they are copied would keep retiring each other, and
-    /// none would ever be replicated.
-    mutating func applyCheckpointRetention() {
+    /// none would ever be replicated. An ended job keeps one generation.
+    mutating func applyCheckpointRetention(generations: Int? = nil) {
         let rules = record.specification.checkpoint
         let complete = record.catalog.filter { $0.state == .complete }
-        let surplus = complete.count - rules.generations
+        let surplus = complete.count - (generations ?? (record.state.isFinal ? 1 : rules.generations))
         guard record.role.hasOwnLifecycle, surplus > 0 || rules.spaceLimit != nil else { return }
         let newestSafe = complete.last { $0.isSafe(replicas: rules.replicas) }?.generation
         let beingCopied = complete.first { entry in

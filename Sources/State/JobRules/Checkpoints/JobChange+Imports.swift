@@ -24,7 +24,7 @@ package struct CheckpointImport: Sendable, Codable, Equatable {
 package struct CheckpointRemoval: Sendable, Codable, Equatable {
     package var job: JobID
     package var generation: CheckpointGeneration
-    /// Whether to remove the checkpoint even if a queued job waits to restore it, or a suspended job has no other.
+    /// Whether to remove the checkpoint even if a queued job waits to restore it, or a suspended or ended job has no other.
     package var isForced: Bool
     package var by: UserID
     package var time: Timestamp
@@ -130,7 +130,9 @@ extension JobChange {
             throw refuse("it is being restored from checkpoint \(generation)", "Try again when it runs.")
         }
         let isAwaited = isUsed && record.state == .queued
-        let isLast = record.state == .suspended && record.goodCheckpoints.map(\.generation) == [generation]
+        let isLast =
+            (record.state == .suspended || record.state.isFinal)
+            && record.goodCheckpoints.map(\.generation) == [generation]
         guard isForced || !(isAwaited || isLast) else {
             throw refuse(
                 isAwaited

@@ -58,6 +58,21 @@ extension JobEvent {
         )
     }
 
+    /// The checkpoint of an ended job is deleted; `why` is a clause.
+    static func checkpointExpired(because why: String) -> Self {
+        Self(.warned, code: "checkpointExpired", "Its checkpoint is deleted: \(why).")
+    }
+
+    static func continued(by user: UserID, from generation: CheckpointGeneration) -> Self {
+        Self(
+            .restarted,
+            code: "continued",
+            user: user,
+            "Continued by \(user) from checkpoint \(generation).",
+            ["generation": generation.number]
+        )
+    }
+
     static func checkpointRemoved(_ generation: CheckpointGeneration, by user: UserID) -> Self {
         Self(
             .warned,

@@ -64,13 +64,17 @@ package struct Flow: Sendable, Codable, Equatable {
     @BoxedOptional package var stack: StackStatus?
     /// Set while a stack needs the record of this step, to tell whether a file changes the step.
     var isRetained: Bool?
+    /// Set while an ended job of this array or workflow keeps a checkpoint.
+    ///
+    /// Stored since state format 12.
+    var hasKeptChildren: Bool?
 
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
         case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
         case service, instance, function, call, member, memberNodes, leasedAddress, delivery
         case sharedVerdict, hasWorkflowDeadline, isGuaranteed, startedUnguaranteed, taskRunTime
-        case stack, isRetained
+        case stack, isRetained, hasKeptChildren
         case schedule = "turns"
     }
 

@@ -37,6 +37,7 @@ extension JobTable {
                 reconciled[gang] = acceptance.changed.count
                 reconcileGang(gang, at: time, in: cluster, into: &acceptance)
             }
+            if cluster.has(.keptCheckpoints) { updateKeptChildren(ofParentOf: job, into: &acceptance) }
             if let block = job.flow?.block { advance(block, at: time, in: cluster, into: &acceptance) }
             if job.parent != nil, job.role.hasOwnLifecycle {
                 updateParent(of: job, &pending, at: time, in: cluster, into: &acceptance)

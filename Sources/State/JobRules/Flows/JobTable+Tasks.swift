@@ -123,6 +123,7 @@ extension JobTable {
         var next = (throttled?.index ?? .max) < (implicit?.index ?? .max) ? throttled : implicit
         next?.flow?.isThrottled = nil
         if next?.hasUnmetDependencies == false { next?.message = "Waits for its first start." }
+        if let entry = next?.resumption { next?.message = "Waits to resume from checkpoint \(entry.generation)." }
         return next
     }
 

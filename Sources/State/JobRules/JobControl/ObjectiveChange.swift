@@ -97,7 +97,7 @@ extension JobRecord {
     /// Whether it is a workflow, with or without a schedule.
     var hasSteps: Bool { flow?.steps != nil || flow?.templates != nil }
 
-    fileprivate mutating func forgetVerdict() {
+    mutating func forgetVerdict() {
         let reason = sharesDeadline ? "It has the deadline of its array or workflow." : "Its objective was updated."
         admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
         metDeadline = nil

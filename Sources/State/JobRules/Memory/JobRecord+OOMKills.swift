@@ -12,12 +12,12 @@ extension JobRecord {
 
     /// Forgets the kill if the next container starts from the beginning, or from a checkpoint before the kill.
     mutating func forgetUndoneOOMKill() {
-        guard let reported = oomKillReported else { return }
-        if let resumption {
-            guard let entry = catalog.first(where: { $0.generation == resumption.generation }),
-                reported - entry.taken > Self.oomReportDelay
-            else { return }
-        }
+        if let resumption, checkpoint(resumption.generation).map(precedesOOMKill) != true { return }
         oomKillReported = nil
+    }
+
+    /// Whether a checkpoint was certainly taken before the remembered kill; true if there is none.
+    func precedesOOMKill(_ entry: CatalogEntry) -> Bool {
+        oomKillReported.map { $0 - entry.taken > Self.oomReportDelay } ?? true
     }
 }
