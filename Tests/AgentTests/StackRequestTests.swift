@@ -111,21 +111,21 @@ struct StackRequestTests {
         }
     }
 
-    @Test func `A converted file puts no volume over the folder that holds a service's data`() throws {
-        func specification(_ keys: String) throws -> JobSpecification {
-            try DocumentReader().service(Self.file(Self.service("db", keys)).document)
+    @Test func `A converted file puts no volume over the folder that holds a service's data`() async throws {
+        func specification(_ keys: String) async throws -> JobSpecification {
+            try await DocumentReader().service(Self.file(Self.service("db", keys)).document)
         }
         let folder = "mounts: [{source: /srv/db, target: /data/}]"
         let volume = "volumes: [{name: db, to: /data}]"
-        let running = try specification(folder)
-        let converted = try specification("\(volume), \(Self.project)")
+        let running = try await specification(folder)
+        let converted = try await specification("\(volume), \(Self.project)")
         let refusal = #expect(throws: RPCFailure.self) {
             try ServiceAdmission.requireSameStorage(in: converted, as: running)
         }
         #expect(refusal?.message.contains("/srv/db") == true)
         // The author of a hand-written file has asked for the volume.
         for keys in [volume, "\(folder), volumes: [{name: logs, to: /logs}], \(Self.project)"] {
-            try ServiceAdmission.requireSameStorage(in: specification(keys), as: running)
+            try await ServiceAdmission.requireSameStorage(in: specification(keys), as: running)
         }
     }
 

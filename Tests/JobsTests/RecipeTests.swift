@@ -49,6 +49,18 @@ struct RecipeTests {
         #expect(found.readPaths(among: ["docs/logo.png", "weights.bin", "other"], folder: nil) == ["weights.bin"])
     }
 
+    @Test(.timeLimit(.minutes(2)), arguments: ["\n", "\ndynamic = ["])
+    func aLongProjectFileIsReadInTime(line: String) async throws {
+        let text = "[project]" + String(repeating: line, count: 200_000 / line.count)
+        #expect(try await recipe(["pyproject.toml": text]).summary == "pyproject.toml")
+    }
+
+    @Test func readingEndsAtItsTimeLimit() async {
+        await #expect(throws: RecipeError.self) {
+            try await Recipe(BuildOptions(), manifest: Manifest(entries: []), timeLimit: .zero) { _ in [] }
+        }
+    }
+
     /// Folders with the files that define their environment; each also gets `train.py`.
     private static let environments: [(Folder, defining: Set<String>)] = [
         ([:], []),

@@ -80,9 +80,8 @@ extension [ForeignJob] {
 
     /// The remarks on all services of a file, each once, in the order of the file.
     package var remarks: [Remark] {
-        var found: [Remark] = []
-        for remark in flatMap(\.remarks) where !found.contains(remark) { found.append(remark) }
-        return found.sorted { $0.sortKey < $1.sortKey }
+        var seen: Set<Remark> = []
+        return flatMap(\.remarks).filter { seen.insert($0).inserted }.sorted { $0.sortKey < $1.sortKey }
     }
 
     /// The distinct differences in behaviour, across all services, that are not in `accepted`.

@@ -1,5 +1,5 @@
 /// A note on a part of another system's file that is not converted exactly.
-package struct Remark: Sendable, Equatable {
+package struct Remark: Sendable, Hashable {
     /// The line number, from 1; 0 for the whole file.
     package var line: Int
     /// The key, directive or word as written; empty for the whole file.

@@ -1,6 +1,7 @@
 import ClusterModel
 package import HTTPServer
 import Joining
+import LinuxSystem
 import NIOCore
 import NIOHTTP1
 
@@ -49,7 +50,8 @@ package final class WebServer: Sendable {
     /// Answers one request.
     package func respond(to request: HTTPListener.Request) async -> HTTPListener.Response {
         if let response = await workspaces.respond(to: request) { return response }
-        do { return try await route(request).withSecurityHeaders() } catch {
+        // Handlers convert documents, read recipes and hash files, which must not hold up the shared thread pool.
+        do { return try await ThreadExecutor.run { try await self.route(request) }.withSecurityHeaders() } catch {
             return APIError(error).response.withSecurityHeaders()
         }
     }

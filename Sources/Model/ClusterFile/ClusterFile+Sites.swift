@@ -92,6 +92,7 @@ package struct SSHDestination: Sendable, Hashable, CustomStringConvertible {
 
     /// Reads `[USER@]HOST[:PORT]`, with an IPv6 address in brackets.
     package init?(_ text: String) {
+        // Bounded: the text has at most 300 bytes.
         let pattern = /(?:(\w[\w.-]*)@)?(?:(\w[\w.-]*)|\[([0-9A-Fa-f:.]+)\])(?::([0-9]{1,5}))?/
         guard text.utf8.count <= 300, text.allSatisfy(\.isASCII), let match = text.wholeMatch(of: pattern),
             let host = match.2 ?? match.3

@@ -38,7 +38,11 @@ extension JobEvent {
     }
 
     static func lostToFullDisk(on node: NodeID) -> Self {
-        Self(.warned, reason: Reason(.diskFull, node: node), "The disk of node \(node) is full, and not because of this job.")
+        Self(
+            .warned,
+            reason: Reason(.diskFull, node: node),
+            "The disk of node \(node) is full, and not because of this job."
+        )
     }
 
     static func processesKilled(_ shortage: OOMKills) -> Self {

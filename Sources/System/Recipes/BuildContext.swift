@@ -10,8 +10,10 @@ struct BuildContext {
     /// The folder's path in the source, with a trailing slash unless it is empty.
     let prefix: String
     private let entries: [String: Manifest.Entry]
+    private let deadline: ContinuousClock.Instant
 
-    init(_ manifest: Manifest, folder: String?) throws {
+    init(_ manifest: Manifest, folder: String?, timeLimit: Duration) throws {
+        deadline = .now + timeLimit
         if let folder, !manifest.entries.contains(where: { $0.path == folder && $0.kind == .folder }) {
             throw RecipeError("the build's files have no such folder; correct `folder`", in: folder)
         }
@@ -22,6 +24,17 @@ struct BuildContext {
     }
 
     var paths: Set<String> { Set(entries.keys) }
+
+    /// Whether to give up; searches then end early, and ``digest(of:with:)`` throws, so no key covers too few files.
+    ///
+    /// The work grows with the product of a recipe's lines and the folder's files.
+    var isOverdue: Bool { Task.isCancelled || .now >= deadline }
+
+    func requireTime() throws {
+        guard isOverdue else { return }
+        try Task.checkCancellation()
+        throw RecipeError("reading the build's files takes too long; name fewer paths in them, or ignore more files")
+    }
 
     /// Follows `..` and symbolic links; nil if the path is missing or leaves the context.
     func resolve(_ path: String) -> (path: String, links: [String])? {
@@ -65,7 +78,7 @@ struct BuildContext {
     func closure(of roots: [String]) -> Set<String> {
         var found: Set<String> = []
         var pending = roots
-        while let next = pending.popLast() {
+        while !isOverdue, let next = pending.popLast() {
             guard let (target, links) = resolve(next) else { continue }
             if target.isEmpty { return paths }
             found.formUnion(links)
@@ -81,7 +94,7 @@ struct BuildContext {
     /// The paths that a source of COPY may stand for; a pattern is matched loosely, so that no file is missed.
     func matches(of source: String) -> [String] {
         let parts = source.split(separator: "/").filter { $0 != "." }
-        if parts.isEmpty || parts.contains("..") { return ["."] }
+        if parts.isEmpty || parts.contains("..") || isOverdue { return ["."] }
         let path = parts.joined(separator: "/")
         guard let first = path.firstIndex(where: "*?[".contains), let last = path.lastIndex(where: "*?[]".contains)
         else { return [path] }
@@ -114,6 +127,7 @@ struct BuildContext {
 
     /// The SHA-256 of some texts, and of the names and content of some paths.
     func digest(of paths: Set<String>, with texts: [String]) throws -> String {
+        try requireTime()
         let digest = try RunningDigest()
         digest.update(Array(texts.map { "\($0.utf8.count):\($0)" }.joined().utf8))
         for path in paths.sorted() {

@@ -37,6 +37,7 @@ struct Dockerfile {
         text = directive
         for var instruction in instructions {
             if instruction.keyword == "FROM", let target, stages.contains(target) { break }
+            try context.requireTime()
             try read(&instruction)
             text += instruction.text + "\n"
         }
@@ -88,7 +89,7 @@ struct Dockerfile {
     }
 
     private mutating func define(_ instruction: Instruction) {
-        for word in instruction.rest.words {
+        for word in instruction.rest.words where !context.isOverdue {
             let key = String(word.prefix { $0 != "=" })
             let value = word.contains("=") ? expanded(word.dropFirst(key.count + 1), isGlobal: stages.isEmpty) : nil
             if stages.isEmpty {

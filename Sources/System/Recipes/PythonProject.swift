@@ -16,7 +16,11 @@ struct PythonProject {
     /// Whether the project is a package to install, and not only a list of dependencies.
     var isPackage: Bool {
         guard tables.contains("project") else { return tables.contains("tool.poetry") }
-        return tables.contains("build-system") || text.contains(/\ndynamic\s*=\s*\[[^\]]*["']dependencies/)
+        if tables.contains("build-system") { return true }
+        let (start, entry) = (/\ndynamic[ \t]*=[ \t]*\[/, /["']dependencies/)
+        return text.split(separator: "]").contains { list in
+            list.firstRange(of: start).map { list[$0.upperBound...].contains(entry) } ?? false
+        }
     }
 
     /// Whether it does more than configure tools.
@@ -24,7 +28,9 @@ struct PythonProject {
 
     /// The first of ``minorVersions`` that `requires-python` allows.
     var pythonVersion: String? {
-        guard let clauses = text.firstMatch(of: /\n\s*requires-python\s*=\s*["']([^"'\n]*)/)?.1 else { return nil }
+        guard let clauses = text.firstMatch(of: /\n[ \t]*requires-python[ \t]*=[ \t]*["']([^"'\n]*)/)?.1 else {
+            return nil
+        }
         let bounds = clauses.matches(of: /([<>=!~]=?)\s*3\.(\d{1,3})(\.[\d*]+)?/)
         let minor = Self.minorVersions.first { minor in
             bounds.allSatisfy { match in

@@ -48,8 +48,13 @@ package struct Recipe: Sendable {
     /// Finds the recipe of a source; `read` gets paths of the manifest, and only those of a few small files.
     ///
     /// - Throws: ``RecipeError``, or the error of `read`.
-    package init(_ options: BuildOptions, manifest: Manifest, read: (String) async throws -> [UInt8]) async throws {
-        let context = try BuildContext(manifest, folder: options.folder)
+    package init(
+        _ options: BuildOptions,
+        manifest: Manifest,
+        timeLimit: Duration = .seconds(120),
+        read: (String) async throws -> [UInt8]
+    ) async throws {
+        let context = try BuildContext(manifest, folder: options.folder, timeLimit: timeLimit)
         let parsed: Dockerfile
         let source: String
         var defining: Set<String>

@@ -153,6 +153,7 @@ struct Requirements {
 
     /// The path in the context that a requirement file means.
     private func find(_ text: String, at place: (file: String, line: Int), prefersFolderOfFile: Bool) throws -> String {
+        try context.requireTime()
         let path = String(text.replacing("\\", with: "/").trimmingPrefix("file:"))
         let beside = (Manifest.split(place.file).folder ?? ".") + "/" + path
         let candidates = prefersFolderOfFile ? [beside, path] : [path, beside]

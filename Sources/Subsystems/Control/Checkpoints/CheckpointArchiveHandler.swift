@@ -153,7 +153,10 @@ struct CheckpointArchiveHandler: Sendable {
     ) async throws {
         let content = try await archive.finish()
         let description = try Self.description(content.description, of: content.record)
-        var specification = try DocumentReader().jobSpecification(content.document, name: "job.json", baseFolder: "/")
+        var specification = try await DocumentReader.parsing(byteCount: content.document.count) {
+            [bytes = content.document] in
+            try DocumentReader().jobSpecification(bytes, name: "job.json", baseFolder: "/")
+        }
         if !request.name.isEmpty { specification.name = request.name }
         let moment = now()
         var submission: Submission?

@@ -55,7 +55,7 @@ struct FunctionHandler: Sendable {
         _ call: RPCCall,
         isPlan: Bool
     ) async throws -> WireFunctionApplyReply {
-        let parsedFile = try DocumentReader().function(request.document)
+        let parsedFile = try await DocumentReader().function(request.document)
         let state = await replica.state
         let existing = state.function(named: parsedFile.name, of: call.user)
         let file = state.withDeliveredImage(parsedFile, replacing: existing)

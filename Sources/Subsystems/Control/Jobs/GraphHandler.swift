@@ -19,7 +19,7 @@ struct GraphHandler: Sendable {
     private static let graphLimit = 1000
 
     func graph(_ request: WireJobGraphRequest, _ call: RPCCall) async throws -> WireJobGraphReply {
-        if request.hasDocument { return Self.graph(of: try DocumentReader().jobFile(request.document).jobs) }
+        if request.hasDocument { return Self.graph(of: try await DocumentReader().jobFile(request.document).jobs) }
         let first = try await lookup.arrayOrItself(replica.resolve(request.job.nameOrID)).record
         let (state, viewer) = await (replica.state, replica.visibility)
         var pendingIDs = [first.id]

@@ -63,13 +63,13 @@ struct ServiceHandler: Sendable {
     func apply(_ request: WireServiceApplyRequest, _ call: RPCCall, isPlan: Bool) async throws -> WireServiceApplyReply
     {
         let name = request.stack.isEmpty ? nil : request.stack
-        if let file = try DocumentReader().stack(request.document, named: name) {
+        if let file = try await DocumentReader().stack(request.document, named: name) {
             return try await retryingIfStale { try await stacks.apply(file, request, call, isPlan: isPlan) }
         }
         guard name == nil, !request.prune else {
             throw RPCFailure(.invalid, "--stack and --prune are for a stack, and the file describes none")
         }
-        let parsedFile = try DocumentReader().service(request.document)
+        let parsedFile = try await DocumentReader().service(request.document)
         return try await retryingIfStale {
             try await apply(parsedFile, call, isPlan: isPlan, allowsInfeasible: request.allowInfeasible)
         }

@@ -4,6 +4,7 @@ import JobFile
 import JobModel
 import LinuxSystem
 import Transport
+import Waiting
 import YAML
 
 /// The contents of a job file: one job, or the jobs of a workflow.
@@ -21,6 +22,17 @@ struct JobFileContents {
 
 /// Parses users' job files, and reports all of their problems at once.
 struct DocumentReader: Sendable {
+    private static let smallDocuments = DedicatedExecutor(name: "godwit-documents")
+    private static let largeDocuments = DedicatedExecutor(name: "godwit-large-documents")
+
+    /// Parses outside the shared thread pool, since a large document takes seconds; small ones do not wait for those.
+    static func parsing<Value: Sendable>(
+        byteCount: Int,
+        _ body: @escaping @Sendable () throws -> Value
+    ) async throws -> Value {
+        try await (byteCount > 16 << 10 ? largeDocuments : smallDocuments).run { Result(catching: body) }.get()
+    }
+
     /// Reads a job document; relative paths in it start at `baseFolder`.
     ///
     /// - Throws: `DocumentProblems`.
@@ -49,8 +61,8 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a job or a workflow, with the document's attachments.
-    func jobFile(_ document: WireDocument) throws -> JobFileContents {
-        let work = try read(document)
+    func jobFile(_ document: WireDocument) async throws -> JobFileContents {
+        let work = try await read(document)
         if let service = work.jobs.first(where: { $0.service != nil }) {
             throw RPCFailure(.invalid, "'\(service.name)' is a service; use `godwit service apply`")
         }
@@ -61,8 +73,8 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a service, with the document's attachments.
-    func service(_ document: WireDocument) throws -> JobSpecification {
-        let work = try read(document)
+    func service(_ document: WireDocument) async throws -> JobSpecification {
+        let work = try await read(document)
         guard let service = work.jobs.first, service.service != nil else {
             guard work.jobs.first?.function == nil else {
                 throw RPCFailure(.invalid, "the file describes a function; use `godwit function apply`")
@@ -76,8 +88,8 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a function, with the document's attachments.
-    func function(_ document: WireDocument) throws -> JobSpecification {
-        let job = try read(document).jobs.first
+    func function(_ document: WireDocument) async throws -> JobSpecification {
+        let job = try await read(document).jobs.first
         if let job, job.function != nil { return job }
         throw RPCFailure(
             .invalid,
@@ -88,8 +100,8 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a stack, with the document's attachments; nil if the document describes something else.
-    func stack(_ document: WireDocument, named name: String?) throws -> StackFile? {
-        try reportingProblems(of: document) {
+    func stack(_ document: WireDocument, named name: String?) async throws -> StackFile? {
+        try await reportingProblems(of: document) {
             let folder = document.workingDirectory.hasPrefix("/") ? document.workingDirectory : "/"
             let root = try YAMLDocument.read([UInt8](document.content))
             guard var stack = try StackFile(root, named: name, folder: folder, now: WallClock.now()) else { return nil }
@@ -99,8 +111,8 @@ struct DocumentReader: Sendable {
         }
     }
 
-    private func read(_ document: WireDocument) throws -> JobFileContents {
-        try reportingProblems(of: document) {
+    private func read(_ document: WireDocument) async throws -> JobFileContents {
+        try await reportingProblems(of: document) {
             var work = try self.jobFile([UInt8](document.content), baseFolder: document.workingDirectory)
             work.jobs = try completed(work.jobs, from: document)
             return work
@@ -117,8 +129,13 @@ struct DocumentReader: Sendable {
         return jobs
     }
 
-    private func reportingProblems<Value>(of document: WireDocument, _ body: () throws -> Value) throws -> Value {
-        do { return try body() } catch let error as DocumentProblems {
+    private func reportingProblems<Value: Sendable>(
+        of document: WireDocument,
+        _ body: @escaping @Sendable () throws -> Value
+    ) async throws -> Value {
+        do { return try await Self.parsing(byteCount: document.content.count, body) } catch let error
+            as DocumentProblems
+        {
             let count = error.problems.count
             throw RPCFailure(
                 .invalid,

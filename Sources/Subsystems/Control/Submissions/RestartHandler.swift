@@ -38,7 +38,7 @@ struct RestartHandler: Sendable {
         if record.role.isTemplate { throw record.templateRefusal }
         if let range { _ = try record.positions(ofTasks: range.indices) }
         let name = record.specification.name
-        let fromFile = request.hasDocument ? try DocumentReader().jobFile(request.document).jobs : []
+        let fromFile = request.hasDocument ? try await DocumentReader().jobFile(request.document).jobs : []
         let indices = range?.indices ?? index.map(TaskIndices.init(index:))
         let restart = RestartOptions(onlyFailed: request.onlyFailed, indices: indices, fromFile: fromFile, call: call)
         var result = JobRecord?.none

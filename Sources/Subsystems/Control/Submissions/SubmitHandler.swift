@@ -31,7 +31,7 @@ struct SubmitHandler: Sendable {
     }
 
     func submit(_ request: WireJobSubmitRequest, _ call: RPCCall) async throws -> WireJobSubmitReply {
-        var work = try DocumentReader().jobFile(request.document)
+        var work = try await DocumentReader().jobFile(request.document)
         if request.isFollowed, work.workflow == nil, work.jobs.count == 1 { work.jobs[0].isFollowed = true }
         guard let job = work.singleJob, try await !hasAwaitedImage(job, key: request.idempotencyKey, by: call.user)
         else { return try await submit(work, request, call) }
@@ -148,7 +148,7 @@ struct SubmitHandler: Sendable {
     }
 
     func plan(_ request: WireJobPlanRequest, _ call: RPCCall) async throws -> WireJobPlanReply {
-        let work = try DocumentReader().jobFile(request.document)
+        let work = try await DocumentReader().jobFile(request.document)
         var reply: WireJobPlanReply
         if let job = work.singleJob { reply = try await plan(job, call) } else { reply = try await plan(work, call) }
         reply.addEstimates(for: work.jobs, of: call.user, from: await replica.state.runHistory)

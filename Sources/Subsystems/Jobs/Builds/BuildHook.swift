@@ -80,16 +80,18 @@ struct BuildHook: JobHook {
         SuppliedMount(folder: try PathDescriptor(folder), target: target, isReadOnly: isReadOnly)
     }
 
-    /// Reads the recipe away from the node's actor, because a large manifest takes a while.
-    @concurrent private nonisolated static func recipe(
+    /// Reads the recipe on a thread of its own, because large files can take minutes.
+    private static func recipe(
         _ options: BuildOptions,
         of source: (manifest: Manifest, folder: String),
         isConfidential: Bool
     ) async throws -> Recipe {
         do {
             // The recipe reads only regular files of the manifest, so no link is followed.
-            return try await Recipe(options, manifest: source.manifest) { path in
-                try FileSystem.read("\(source.folder)/\(path)", limit: 2 << 20)
+            return try await ThreadExecutor.run {
+                try await Recipe(options, manifest: source.manifest) { path in
+                    try FileSystem.read("\(source.folder)/\(path)", limit: 2 << 20)
+                }
             }
         } catch is RecipeError where isConfidential {
             // A job's message reaches every site, and this one would quote the files.

@@ -31,9 +31,12 @@ struct FolderTransfer: Sendable {
     func withStagingFolder(for sender: NodeID, _ receive: (String) async throws -> Void) async throws {
         // The path is new each time, because an interrupted transfer may still be writing.
         let folder = "\(stagingRoot)/\(sender)-\(UInt64.random(in: .min ... .max))"
-        defer { remove(folder) }
         try FileSystem.createFolder(folder, mode: 0o700)
-        try await receive(folder)
+        var failure: (any Error)?
+        do { try await receive(folder) } catch { failure = error }
+        // An interrupted transfer can leave a million files.
+        await onThread { remove(folder) }
+        if let failure { throw failure }
     }
 
     /// Deletes the staging folders that an earlier agent left behind.

@@ -25,6 +25,7 @@ struct NodeProgramsImage {
             files["/usr/bin/\(name)"] = path
             // ldd fails for a static program, which needs no libraries.
             let listing = try await Tool("ldd", package: "libc-bin").run([path], timeout: .seconds(60)).outputText
+            // Bounded: the listing has a few short lines about the node's own program.
             for match in listing.matches(of: /(\/\S+) \(0x/) {
                 let library = absolute(String(match.1), from: "/")
                 files[library] = String(match.1)

@@ -104,7 +104,10 @@ extension ContainerRuntime {
         for id in disk.withLock({ $0.watch.containers }) { uses[id] = try? await diskUse(of: id) }
         let excesses = disk.withLock { $0.watch.judge(uses, failed: failed, free: space.available, total: space.total) }
         for excess in excesses {
-            await kill(excess.id, for: DiskExcess(used: excess.used, limit: excess.limit, isNodeFault: excess.isNodeFault))
+            await kill(
+                excess.id,
+                for: DiskExcess(used: excess.used, limit: excess.limit, isNodeFault: excess.isNodeFault)
+            )
         }
     }
 
@@ -119,11 +122,19 @@ extension ContainerRuntime {
         }
         let weights = uses.mapValues { Self.weight($0.files) }
         let excesses = disk.withLock {
-            $0.inodes.judge(weights, failed: failed, free: Self.weight(space.freeFiles), total: Self.weight(space.totalFiles))
+            $0.inodes.judge(
+                weights,
+                failed: failed,
+                free: Self.weight(space.freeFiles),
+                total: Self.weight(space.totalFiles)
+            )
         }
         for excess in excesses {
             let use = uses[excess.id] ?? .zero
-            await kill(excess.id, for: DiskExcess(used: .bytes(use.bytes), fileCount: use.files, isNodeFault: excess.isNodeFault))
+            await kill(
+                excess.id,
+                for: DiskExcess(used: .bytes(use.bytes), fileCount: use.files, isNodeFault: excess.isNodeFault)
+            )
         }
     }
 
@@ -138,7 +149,11 @@ extension ContainerRuntime {
     /// Attributes a program's failure to the disk, if that has no space or no inodes left.
     ///
     /// A program can use up the reserve between two checks, and then fails before anybody kills it.
-    func blamingExhaustedDisk(for exit: ContainerExit, of id: ContainerID, in folder: ContainerFolder) async -> ContainerExit {
+    func blamingExhaustedDisk(
+        for exit: ContainerExit,
+        of id: ContainerID,
+        in folder: ContainerFolder
+    ) async -> ContainerExit {
         guard exit.cause != .code(0), folder.readRecord()?.isolation != nil,
             let space = try? FileSystem.space(at: configuration.containersFolder)
         else { return exit }
