@@ -55,7 +55,8 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
     var description: String {
         switch (state, need.absence) {
         case (.unresponsive, _): "the file system of \(need.name) is not mounted or does not answer"
-        case (_, .otherFolder(let other, _)): other.description
+        case (_, .otherFolder(let other, _)):
+            "\(other). If that node will not return, cancel the job and run `godwit job restart`"
         case (_, .storage(let storage)): "storage '\(storage)' of \(need.name) is not mounted"
         case (.automountFailed(let place), _):
             "the name is wrong or the file server is down, because the automounter cannot mount \(place)"
