@@ -192,7 +192,8 @@ import Telemetry
         } catch _ where rollback.isCancelled {
             return (.failed(reason: "it was being stopped", skippedCheckpoints: []), .restoreBlocked)
         } catch let other as OtherFolder {
-            return (.failed(reason: "\(other)", skippedCheckpoints: []), runner.reportFault(other, of: record).code)
+            let fault = runner.reportFault(other, of: record)
+            return (.failed(reason: "\(fault)", skippedCheckpoints: []), fault.code)
         } catch RestoreProblem.damaged(let reason) {
             await bestEffort("mark a checkpoint as damaged", of: job) {
                 try await checkpointStore.markDamaged(job: job, generation: generation, reason: reason)

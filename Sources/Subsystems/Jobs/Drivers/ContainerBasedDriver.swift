@@ -71,7 +71,8 @@ extension ContainerBasedDriver {
         } catch let fault as MountFault {
             await startFailed(key, nodeFault: fault.code, "\(fault)")
         } catch let other as OtherFolder {
-            await startFailed(key, nodeFault: runner.reportFault(other, of: record).code, "\(other)")
+            let fault = runner.reportFault(other, of: record)
+            await startFailed(key, nodeFault: fault.code, "\(fault)")
         } catch let error as ContainerError where error.code == .kernelLimit {
             settings.kernelLimits.record("\(error)")
             await startFailed(key, nodeFault: .kernelLimit, "\(error)")
