@@ -7,6 +7,7 @@ package struct Activity: Sendable, Codable, Equatable {
         case jobSubmit = "job.submit"
         case jobRestart = "job.restart"
         case jobTrigger = "job.trigger"
+        case jobAccept = "job.accept"
         case jobCancel = "job.cancel"
         case jobHold = "job.hold"
         case jobRelease = "job.release"

@@ -59,7 +59,7 @@ extension JobChange {
         checkObjective()
         cancelSleepOfLostWorkspace()
         if record.instance?.retirement != nil { return finish(.instanceStopped) }
-        if endIfInDoubt(after: exit, keptOutput: keptOutput) || handleMemoryKill(exit) { return }
+        if endIfInDoubt(after: exit) || handleMemoryKill(exit) { return }
         switch record.request {
         case .cancel(_, _, let user):
             finish(.cancelled(by: user))

@@ -54,6 +54,8 @@ package enum JobGroup: Sendable, Comparable {
     case keepingCheckpoint
     /// The children of a parent that keep a checkpoint, or have children that do.
     case keptChildren(of: JobID)
+    /// Jobs that have failed in doubt, and can still be accepted.
+    case awaitingAcceptance
     /// Ended jobs that get their address back if they are continued.
     case withFormerAddress
     /// Live jobs that have or request an address of their own.
@@ -142,13 +144,14 @@ extension JobRecord {
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
     var isArchivable: Bool {
         ended != nil && catalog.isEmpty && flow?.hasKeptChildren != true && pendingNotifications.isEmpty
-            && !isKeptForRetry && flow?.isRetained != true
+            && !isKeptForRetry && flow?.isRetained != true && doubts?.isKept != true
     }
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {
         // Except for function calls, children use the files of their parent, which is in the group already.
-        (state.isFinal ? keepsCheckpoint : index == nil || call != nil) && specification.hasFiles
+        (state.isFinal ? keepsCheckpoint || doubts?.isKept == true : index == nil || call != nil)
+            && specification.hasFiles
             && !specification.files.digests.isEmpty
     }
 

@@ -61,6 +61,7 @@ extension JobTable {
         acceptance.pruned = Set(expiredIDs).sorted()
         for id in acceptance.pruned { records[id] = nil }
         expireKeptCheckpoints(at: time, in: cluster, into: &acceptance)
+        expireDoubts(at: time, into: &acceptance)
         return acceptance
     }
 }

@@ -3,6 +3,11 @@ import JobModel
 
 extension RandomCluster {
     func doubtCommand() -> DoubtCommand? {
+        if let job = anyJob(preferring: { $0.isAcceptable }), job.isAcceptable || dice.oneIn(10) {
+            return job.state.isFinal
+                ? .acceptDoubts(Continuation(job: job.id, by: admin, time: now))
+                : .completeAccepted(job: job.id, time: now)
+        }
         guard let job = anyJob(preferring: { $0.state.mayHaveContainer }) else { return nil }
         let doubt = Doubt(dice.pick(Doubt.Kind.allCases), "It may be wrong", paths: ["/a"], isAccepted: dice.oneIn(3))
         return .reportDoubt(job: job.id, doubt: doubt, time: now)

@@ -18,7 +18,7 @@ extension ClusterState {
         case .checkpoint(.importCheckpoint(let imported)):
             guard let submission = imported.submission else { return [] }
             submissions = [submission]
-        case .checkpoint(.continueJob(let request)):
+        case .checkpoint(.continueJob(let request)), .doubt(.acceptDoubts(let request)):
             if let job = job(request.job), let pinned = job.datasets {
                 try requireAccess(of: job, to: pinned.inputs, at: request.time)
             }

@@ -10,7 +10,7 @@ extension ClusterState {
     /// What live or continuable jobs, service versions, schedules and functions read, or would read at their next start.
     var datasetNeeds: DatasetNeeds {
         var needs = DatasetNeeds()
-        for job in jobs(in: .keepingCheckpoint) {
+        for job in [jobs(in: .keepingCheckpoint), jobs(in: .awaitingAcceptance)].joined() {
             needs.versions.formUnion(job.datasets?.inputs ?? [])
             needs.names.formUnion(job.datasets?.inputs.map(\.name) ?? [])
         }

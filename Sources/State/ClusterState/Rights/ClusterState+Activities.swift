@@ -54,6 +54,7 @@ extension Command {
         case .job(.submit), .flow(.submitTogether): .jobSubmit
         case .flow(.restartTasks), .checkpoint(.continueJob): .jobRestart
         case .flow(.trigger): .jobTrigger
+        case .doubt(.acceptDoubts): .jobAccept
         case .flow(.cancelRange): .jobCancel
         case .job(.requestCancel): Self.cancellation(of: record)
         case .checkpoint(.requestCheckpoint): .jobCheckpoint

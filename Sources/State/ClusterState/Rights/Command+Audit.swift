@@ -7,7 +7,7 @@ extension Command {
         case .job(.submit), .flow(.submitTogether), .flow(.restartTasks), .flow(.trigger): .jobSubmitted
         case .checkpoint(.continueJob): .jobSubmitted
         case .job(.requestCancel), .flow(.cancelRange): .jobCancelled
-        case .steer, .migration: .jobChanged
+        case .steer, .migration, .doubt: .jobChanged
         case .checkpoint: .checkpointRequested
         case .service: .serviceChanged
         case .function(.callFunction): .functionCalled

@@ -39,7 +39,8 @@ extension Command {
         case .migration(.beginMigration(let order)): .onJob(order.job, "Asked node \(order.to) to take over")
         case .steer(.steer(let control, let jobs)): .onJobs(jobs, control.verb.pastParticiple)
         case .steer(.changeObjective(let update)): .onJob(update.job, "Updated the objective of")
-        case .steer, .doubt(.reportDoubt): nil
+        case .doubt(.acceptDoubts(let request)): .onJob(request.job, "Accepted the result of")
+        case .steer, .doubt: nil
         case .service(let command): command.auditAction
         case .function(.sendCall), .function(.explainFailure): nil
         case .function(.applyFunction): .onParent(nil, "Applied")

@@ -47,11 +47,18 @@ package struct Continuation: Sendable, Codable, Equatable {
 
 extension JobTable {
     /// Puts an ended job back into the queue, to be restored from its kept checkpoint.
-    mutating func continueJob(_ request: Continuation, in cluster: JobContext) throws(Refusal) -> Acceptance {
+    ///
+    /// With `mayRestart`, a job without a checkpoint starts from the beginning.
+    mutating func continueJob(
+        _ request: Continuation,
+        mayRestart: Bool = false,
+        in cluster: JobContext
+    ) throws(Refusal) -> Acceptance {
         guard let job = records[request.job] else {
             throw Refusal(.notFound, "There is no job \(request.job); its record may have been deleted.")
         }
-        try JobChange(job, at: request.time, in: cluster).requireContinuable()
+        let restarts = mayRestart && job.newestGoodCheckpoint == nil
+        if !restarts { try JobChange(job, at: request.time, in: cluster).requireContinuable() }
         try requireVolumes(of: job)
         let members = members(of: job.id)
         for record in [job] + members { try requireAddress(of: record, in: cluster) }
@@ -62,7 +69,7 @@ extension JobTable {
             request.apply(to: &change.record)
             if change.record.address.map({ used.contains($0.address) }) == true { change.record.address = nil }
             guard change.record.role.hasOwnLifecycle else { return }
-            change.resume(from: nil, origin: .newest)
+            change.resume(from: restarts ? .beginning : nil, origin: .newest)
             if let entry = change.record.resumption { change.emit(.continued(by: request.by, from: entry.generation)) }
             if isThrottled { change.record.throttle() }
         }

@@ -34,7 +34,7 @@ extension JobRecord {
         return child.index.flatMap { try? position(ofTask: $0) }.flatMap(identity(ofTaskAt:))?.id == child.id
     }
 
-    /// The groups that list the record because it, or one of its children, keeps a checkpoint.
+    /// The groups that list the record because it, or one of its children, keeps a checkpoint or may be accepted.
     var keptCheckpointGroups: [JobGroup] {
         var groups: [JobGroup] = []
         if keepsCheckpoint {
@@ -42,7 +42,12 @@ extension JobRecord {
             if needsFiles { groups.append(.needingFiles) }
             if formerAddress != nil { groups.append(.withFormerAddress) }
         }
-        if let parent, role.hasOwnLifecycle, keepsCheckpoint || flow?.hasKeptChildren == true {
+        let awaitsAcceptance = state.isFinal && doubts?.isKept == true && role.hasOwnLifecycle
+        if awaitsAcceptance {
+            groups.append(.awaitingAcceptance)
+            if needsFiles, !keepsCheckpoint { groups.append(.needingFiles) }
+        }
+        if let parent, role.hasOwnLifecycle, keepsCheckpoint || awaitsAcceptance || flow?.hasKeptChildren == true {
             groups.append(.keptChildren(of: parent))
         }
         return groups

@@ -62,16 +62,16 @@ package struct JobDoubts: Sendable, Codable, Equatable {
         case stopped
         /// Its program had succeeded.
         case succeeded
-        /// Its program had succeeded, and its node keeps the output for a dataset.
-        case outputWithheld
     }
 
     private static let limit = 8
 
     /// The newest doubts, oldest first.
     package private(set) var all: [Doubt] = []
-    /// Set while the job has failed with the reason `resultInDoubt`.
+    /// Set while the job has failed with the reason `resultInDoubt`, and until an accepted success completes it.
     package internal(set) var end: End?
+    /// Set while the failed job stays out of the archive, so that it can be accepted.
+    var isKept: Bool?
     /// Set from a user's word until the next start, which then takes the files as they are.
     package internal(set) var acceptsFiles: Bool?
     /// The newest imported checkpoint, whose files no journal describes.
@@ -87,8 +87,12 @@ package struct JobDoubts: Sendable, Codable, Equatable {
         if all.count > Self.limit { all.remove(at: all.firstIndex(where: \.isAccepted) ?? 0) }
     }
 
-    mutating func acceptAll() {
+    mutating func accept(continuing: Bool) {
         for index in all.indices { all[index].isAccepted = true }
+        isKept = nil
+        guard continuing else { return }
+        end = nil
+        acceptsFiles = true
     }
 }
 

@@ -7,17 +7,22 @@ package enum DoubtCommand: SubsystemCommand {
     ///
     /// Unless the doubt is accepted, the job stops as soon as that loses no work, and fails.
     case reportDoubt(job: JobID, doubt: Doubt, time: Timestamp)
+    /// A user accepts the doubts of an ended job, which is continued or, if its program had succeeded, suspended.
+    indirect case acceptDoubts(Continuation)
+    /// Completes a job that `acceptDoubts` has suspended.
+    case completeAccepted(job: JobID, time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
-        case reportDoubt
+        case reportDoubt, acceptDoubts, completeAccepted
     }
 
     package var requiredVersion: Int { 12 }
 
     package var time: Timestamp? {
         switch self {
-        case .reportDoubt(_, _, let time): time
+        case .reportDoubt(_, _, let time), .completeAccepted(_, let time): time
+        case .acceptDoubts(let request): request.time
         }
     }
 }
@@ -29,6 +34,9 @@ extension JobTable {
         case .reportDoubt(let job, let doubt, let time):
             if let acceptance = try reportToGang(doubt, of: job, at: time, in: cluster) { return acceptance }
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.recordDoubt(doubt) }
+        case .acceptDoubts(let request): return try acceptDoubts(request, in: cluster)
+        case .completeAccepted(let job, let time):
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.completeAccepted() }
         }
     }
 

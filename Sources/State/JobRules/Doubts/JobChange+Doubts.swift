@@ -22,6 +22,8 @@ extension JobChange {
     /// A running job is stopped with a checkpoint. If it cannot have one, it runs to its end, so that its user still
     /// has a result to accept.
     mutating func stopIfInDoubt() {
+        // A user may cancel or restart a job between the two steps of its acceptance.
+        if record.doubts?.end != nil, !record.isInDoubt, record.state != .suspended { record.doubts?.end = nil }
         guard record.isInDoubt, record.role.hasOwnLifecycle, time != .epoch else { return }
         if record.state == .queued || record.state == .suspended {
             failInDoubt(.stopped)
@@ -36,30 +38,32 @@ extension JobChange {
     /// Ends a job in doubt whose container has ended, and returns whether it did; this uses no retry.
     ///
     /// A cancellation takes precedence, and the success of the program takes its usual course.
-    mutating func endIfInDoubt(after exit: ContainerExit, keptOutput: String?) -> Bool {
+    mutating func endIfInDoubt(after exit: ContainerExit) -> Bool {
         guard record.isInDoubt, record.request?.isCancel != true else { return false }
         let isStopped = record.request != nil || stoppedAtTimeLimit(exit) != nil
         if isStopped || !record.succeeds(with: exit) {
             failInDoubt(.stopped)
         } else if record.role.returnsResult {
             failInDoubt(.succeeded)
-        } else if keptOutput != nil, record.specification.outputDataset != nil {
-            failInDoubt(.outputWithheld)
         }
         return record.state.isFinal
     }
 
     private mutating func failInDoubt(_ end: JobDoubts.End) {
+        finish(eventOfEndInDoubt(end))
+    }
+
+    private mutating func eventOfEndInDoubt(_ end: JobDoubts.End) -> JobEvent {
         record.doubts?.end = end
-        finish(.resultInDoubt(record))
+        // A doubt before a task's first start may strike all tasks of a huge array, whose records must not pile up.
+        let isKept = record.isContinuable && (record.firstStarted != nil || !record.role.isTask)
+        record.doubts?.isKept = isKept ? true : nil
+        return .resultInDoubt(record)
     }
 
     /// The event with which a job ends: the given one, unless that would complete a job in doubt.
     mutating func refusingCompletionInDoubt(_ event: JobEvent) -> JobEvent {
-        guard event.kind == .completed, record.isInDoubt else { return event }
-        let end = record.doubts?.end ?? .succeeded
-        record.doubts?.end = end
-        return .resultInDoubt(record)
+        event.kind == .completed && record.isInDoubt ? eventOfEndInDoubt(record.doubts?.end ?? .succeeded) : event
     }
 
     /// Takes a user's request for a restore as their word about the files, if it says where to continue.
@@ -79,8 +83,8 @@ extension JobEvent {
         let remedy =
             if job.role == .member {
                 "See the multi-node job as a whole."
-            } else if job.role.returnsResult {
-                "Delete what it has written, and call it again."
+            } else if job.doubts?.isKept != true {
+                "Delete what it has written, and \(job.role.returnsResult ? "call" : "run") it again."
             } else {
                 "If its files are right, `godwit job accept \(argument)` \(hasSucceeded ? "completes" : "continues") it. "
                     + "Otherwise delete its results, and run `godwit job restart \(argument)`."

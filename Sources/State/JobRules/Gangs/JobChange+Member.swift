@@ -59,6 +59,7 @@ extension JobChange {
         guard !record.state.isFinal else { return }
         record.specification.scheduling = gang.specification.scheduling
         record.doubts = gang.doubts
+        record.doubts?.isKept = nil
         // Freezing a member before all members are running would keep the others from starting.
         let mayFreeze = gang.incarnationStarted != nil && record.state.mayHaveContainer
         record.pause = mayFreeze ? gang.pause : nil
