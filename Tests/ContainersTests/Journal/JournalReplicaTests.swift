@@ -106,6 +106,9 @@ struct ReplicaPlacesTests {
         "/data": .init(device: 1, user: 0, group: 0, mode: 0o755),
         "/data/ada": .init(device: 1, user: 7, group: 7, mode: 0o755),
         "/data/ada/run": .init(device: 1, user: 7, group: 7, mode: 0o755),
+        "/srv": .init(device: 1, user: 0, group: 0, mode: 0o755, isExported: true),
+        "/srv/ada": .init(device: 1, user: 7, group: 7, mode: 0o755),
+        "/srv/ada/run": .init(device: 1, user: 7, group: 7, mode: 0o755),
         "/home": .init(device: 2, user: 0, group: 0, mode: 0o755),
         "/home/ada": .init(device: 2, user: 7, group: 7, mode: 0o700),
         "/home/ada/run": .init(device: 2, user: 7, group: 7, mode: 0o755),
@@ -125,6 +128,7 @@ struct ReplicaPlacesTests {
             ("/project", "/project", []),
             ("/data/ada/run", "/data/ada/run", ["agent /data"]),
             ("/data", "/data", []),
+            ("/srv", "/srv/ada/run", ["user /srv/ada", "agent /srv"]),
         ] as [(String, String, [String])]
     )
     func stores(source: String, visible: String, expected: [String]) {

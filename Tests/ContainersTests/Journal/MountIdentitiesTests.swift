@@ -30,17 +30,43 @@ import Testing
         try await job.run("echo 1 >out/1")
         try await job.outside("cp -a . ../copy")
         #expect(try substitutes(for: job, source: job.data) == [])
-        #expect(throws: OtherFolder(source: job.folder + "/copy", isChanged: true)) {
+        #expect(throws: OtherFolder(source: job.folder + "/copy", difference: .identity)) {
             try substitutes(for: job, source: job.folder + "/copy")
         }
     }
 
-    @Test("the signature in the replica proves a folder whose handle differs between nodes")
+    @Test("the signature in the replica proves a folder whose handle differs between nodes, and no other")
     func signed() async throws {
         let job = try await TrackedShell(survives: true)
         try await job.run("echo 1 >result")
-        try await job.outside("mkdir ../renumbered")
-        #expect(try substitutes(for: job, source: job.folder + "/renumbered") == [])
+        let folders = { [MountedFolder(source: $0, target: job.data, isReadOnly: false, isRequested: true)] }
+        let identities = try MountIdentities(folders(job.data), user: nil, journals: job.store["job"], isTracked: true)
+        try await job.outside("cd ..; mv data other; mkdir data")
+        #expect(try identities.substitutes(among: folders(job.data), user: nil, journals: otherNode(of: job)) == [])
+        try await job.outside("cd ..; mkdir third")
+        #expect(throws: OtherFolder.self) {
+            try identities.substitutes(among: folders(job.folder + "/third"), user: nil, journals: otherNode(of: job))
+        }
+    }
+
+    @Test(
+        "a folder is the same on an NFS server and its client if the inode numbers are",
+        arguments: [5, 6] as [UInt64]
+    )
+    func served(inode: UInt64) {
+        let server = MountIdentities.Identity(id: 1, device: "boot 1", inode: 5, isExported: true)
+        let client = MountIdentities.Identity(id: 2, device: nil, inode: inode, isExported: false)
+        #expect(server.isSameFolder(as: client) == (inode == 5))
+        #expect(client.isSameFolder(as: server) == (inode == 5))
+    }
+
+    @Test("the table of exports covers the folders below its entries")
+    func exports() async throws {
+        let job = try await TrackedShell(prepared: "mkdir inner")
+        try FileSystem.replace(job.folder + "/etab", with: "\(job.data)\t10.0.0.0/24(rw,root_squash)\n")
+        let exports = NFSExports(table: job.folder + "/etab")
+        #expect(exports.contains(job.data + "/inner"))
+        #expect(!exports.contains(job.folder))
     }
 
     @Test("a copy will do for a folder that the job has not changed, but not other files", arguments: [false, true])
@@ -52,7 +78,7 @@ import Testing
         try await job.outside("cp -a . ../copy; cp -a . ../edited; echo 2 >>../edited/genome; mkdir ../empty")
         #expect(try substitutes(for: job, source: job.folder + "/copy", isReadOnly: isReadOnly) == [job.data])
         for name in ["edited", "empty"] {
-            #expect(throws: OtherFolder(source: "\(job.folder)/\(name)", isChanged: false)) {
+            #expect(throws: OtherFolder(source: "\(job.folder)/\(name)", difference: .files)) {
                 try substitutes(for: job, source: "\(job.folder)/\(name)", isReadOnly: isReadOnly)
             }
         }

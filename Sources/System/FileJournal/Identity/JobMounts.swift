@@ -5,7 +5,9 @@ internal import LinuxSystem
 package struct JobMounts {
     private struct Member {
         let mount: TrackedMount
+        /// Whether the mount is on a file server, which may be this node.
         let isOnNetwork: Bool
+        let isExported: Bool
         /// The stores on the mount's own file system.
         let stores: [ReplicaStore]
 
@@ -16,12 +18,17 @@ package struct JobMounts {
         }
     }
 
+    /// The signature of the NFS server, whose own disk has other file handles than its clients see.
+    private static let serverSignature = "server"
+
     private let members: [Member]
 
     /// Finds the places for replicas; `visible` are the paths on the node that the job works in.
     package init(_ mounts: [TrackedMount], visible: [String]) {
         let mounts = mounts.filter { !$0.isExempt }
         let user = mounts.first?.tree.user
+        let exports = NFSExports()
+        let isOnNetwork = mounts.map { $0.tree.isNetwork || exports.contains($0.source) }
         let isRoot = Privileges.current.isRoot
         let owner = isRoot ? user : FileCredentials(user: geteuid(), group: getegid(), groups: [])
         func resolved(_ path: String) -> String {
@@ -31,7 +38,7 @@ package struct JobMounts {
             visible: mounts.isEmpty ? [] : visible.map(resolved),
             user: owner,
             // Only a file server refuses root, and looking up the user may ask a directory server.
-            home: mounts.contains(where: \.tree.mayRefuseRoot) ? owner.flatMap { Self.home(of: $0.user) } : nil
+            home: isOnNetwork.contains(true) ? owner.flatMap { Self.home(of: $0.user) } : nil
         ) { path in
             guard let status = try? user.withCredentials({ FileSystem.status(path) }), status.kind == .folder else {
                 return nil
@@ -40,17 +47,19 @@ package struct JobMounts {
                 device: status.device,
                 user: status.user,
                 group: status.group,
-                mode: status.mode
+                mode: status.mode,
+                isExported: exports.isTop(status)
             )
         }
-        members = mounts.map { mount in
+        members = zip(mounts, isOnNetwork).map { mount, isOnNetwork in
             let isFile = (try? mount.tree.entry(.top))?.kind == .file
             var places = places
             if isFile { places.visible.removeAll { $0 == mount.source } }
             let folder = isFile ? FileSystem.parent(of: mount.source) : mount.source
             return Member(
                 mount: mount,
-                isOnNetwork: mount.tree.isNetwork,
+                isOnNetwork: isOnNetwork,
+                isExported: isOnNetwork && !mount.tree.isNetwork,
                 stores: places.stores(for: folder, isAgentRoot: isRoot)
             )
         }
@@ -63,14 +72,16 @@ package struct JobMounts {
         var substitutes: Set<String> = []
         for member in members {
             let replica = existingReplica(of: member)
-            if replica?.scope == .everything { continue }
+            let signatures = replica?.scope == .everything ? replica?.signatures(for: member.mount.source) ?? [] : []
+            if signatures.contains(where: { ($0 == Self.serverSignature) == member.isExported }) { continue }
             if let replica, Self.showsNoChange(replica, of: member.mount) {
                 substitutes.insert(member.mount.target)
                 continue
             }
             // Where a file server has no place for a replica, its absence says nothing.
-            guard member.isOnNetwork, replica != nil || !member.stores.contains(where: Self.isUsable) else {
-                throw OtherFolder(source: member.mount.source, isChanged: true)
+            let isUnknown = replica.map { $0.scope == .records } ?? !member.stores.contains(where: Self.isUsable)
+            guard member.isOnNetwork, isUnknown else {
+                throw OtherFolder(source: member.mount.source, difference: signatures.isEmpty ? .identity : .handles)
             }
         }
         return substitutes
@@ -86,9 +97,9 @@ package struct JobMounts {
             let mount = member.mount
             let isSubstitute = substitutes.contains(mount.target)
             try mount.prepare(images: isSubstitute ? nil : images)
-            let node = try NodeToken(of: mount.journals.store)
+            let signature = try member.isExported ? Self.serverSignature : NodeToken(of: mount.journals.store).text
             let replicas = [existingReplica(of: member)].compactMap(\.self) + stores(for: member).map(member.replica)
-            let replica = replicas.first { (try? $0.sign(as: node)) != nil }
+            let replica = replicas.first { (try? $0.sign(as: signature, for: mount.source)) != nil }
             if let replica { try mount.journal.setReplica(replica) }
             guard fetches else { continue }
             if !isSubstitute { try mount.journal.fetchFromReplica() }

@@ -12,7 +12,7 @@ struct NodeToken: Sendable, Codable, Equatable {
         value = entry.id ^ UInt64(bitPattern: entry.birthTime)
     }
 
-    var fileName: String { "node-\(String(value, radix: 16))" }
+    var text: String { String(value, radix: 16) }
 }
 
 /// A folder of the node that a container has mounted.
@@ -33,15 +33,27 @@ package struct MountedFolder: Sendable {
 
 /// A node has something else at the path of a mount than the job's previous node had.
 package struct OtherFolder: Error, Hashable, CustomStringConvertible {
+    enum Difference {
+        /// The job may have changed the folder, so a copy would not do.
+        case identity
+        case files
+        /// One node is the other's NFS server, so the journal's file handles mean nothing here.
+        case handles
+    }
+
     package let source: String
-    /// Whether the job may have changed the folder, so that a copy with the same files would not do.
-    let isChanged: Bool
+    let difference: Difference
 
     package var description: String {
-        isChanged
-            ? "\(source) on this node is not the folder that the job has written on its previous node, so the job needs "
+        switch difference {
+        case .identity:
+            "\(source) on this node is not the folder that the job has written on its previous node, so the job needs "
                 + "that node or one that shares the folder"
-            : "\(source) has other files on this node than on the job's previous node"
+        case .files: "\(source) has other files on this node than on the job's previous node"
+        case .handles:
+            "files in \(source) cannot be put back between an NFS server and its client, so the job needs its previous "
+                + "node or another client"
+        }
     }
 }
 
@@ -54,11 +66,20 @@ package struct MountIdentities: Sendable, Codable {
         var id: FileID
         /// The boot and device of a local file system; nil on a file server.
         var device: String?
+        var inode: UInt64
+        /// Whether the node serves the folder by NFS.
+        var isExported: Bool
         /// The journal's replica on the same file system, which the dumping node has signed.
         var replica: JournalReplica?
         var isChanged = false
         /// A hash of the name and size of each entry; nil if there are too many, or any copy will do.
         var entries: Set<UInt64>?
+
+        func isSameFolder(as other: Identity) -> Bool {
+            // An NFS server's own handles are not those of its clients, but its inode numbers are.
+            let isServed = isExported && other.device == nil || other.isExported && device == nil
+            return isServed ? inode == other.inode : id == other.id && device == other.device
+        }
     }
 
     private static let entryLimit = 2000
@@ -100,7 +121,8 @@ package struct MountIdentities: Sendable, Codable {
     package func substitutes(
         among folders: [MountedFolder],
         user: FileCredentials?,
-        journals: JobJournals
+        journals: JobJournals,
+        forRollback: Bool = false
     ) throws -> Set<String> {
         guard try NodeToken(of: journals.store) != node else { return [] }
         var substitutes: Set<String> = []
@@ -108,12 +130,15 @@ package struct MountIdentities: Sendable, Codable {
             // The restore itself reports a folder that is missing.
             guard let earlier = mounts[folder.target], let tree = try? Self.open(folder, as: user) else { continue }
             let current = try Self.identity(of: tree)
-            if current.id == earlier.id, current.device == earlier.device { continue }
-            if hasSignature(in: earlier.replica, beside: folder, user: user) { continue }
+            if current.isSameFolder(as: earlier) {
+                guard forRollback, !folder.isReadOnly, current.id != earlier.id else { continue }
+                throw OtherFolder(source: folder.source, difference: .handles)
+            }
+            if hasSignature(in: earlier.replica, for: tree) { continue }
             let isCopy = earlier.entries.map { Self.entries(of: tree)?.isSuperset(of: $0) ?? false }
             // Of a large folder it is only known that it is large, and so no empty mount point.
             guard !earlier.isChanged, isCopy ?? (!folder.isRequested || Self.entries(of: tree) == nil) else {
-                throw OtherFolder(source: folder.source, isChanged: earlier.isChanged)
+                throw OtherFolder(source: folder.source, difference: earlier.isChanged ? .identity : .files)
             }
             substitutes.insert(folder.target)
         }
@@ -121,15 +146,15 @@ package struct MountIdentities: Sendable, Codable {
     }
 
     /// Whether the dumping node's signature can be seen on the folder's file system.
-    private func hasSignature(in replica: JournalReplica?, beside folder: MountedFolder, user: FileCredentials?) -> Bool
-    {
+    private func hasSignature(in replica: JournalReplica?, for tree: MountTree) -> Bool {
         // A dump is not trusted to name a user.
-        guard let replica, replica.store.owner == nil || replica.store.owner == user else { return false }
-        let devices = try? user.withCredentials {
-            [folder.source, replica.store.place].map { FileSystem.status($0, followingLinks: true)?.device }
-        }
-        return devices?.first == devices?.last && replica.isSigned(by: node)
+        guard let replica, replica.store.owner == nil || replica.store.owner == tree.user else { return false }
+        let source = Self.realPath(of: tree)
+        let devices = try? tree.asUser { [source, replica.store.place].map { FileSystem.status($0)?.device } }
+        return devices?.first == devices?.last && replica.signatures(for: source).contains(node.text)
     }
+
+    private static func realPath(of tree: MountTree) -> String { String(decoding: tree.top.path ?? [], as: UTF8.self) }
 
     private static func path(_ images: String, _ job: String) -> String { "\(images)/godwit-mounts.\(job).json" }
 
@@ -140,8 +165,14 @@ package struct MountIdentities: Sendable, Codable {
     private static func identity(of tree: MountTree) throws -> Identity {
         let path = "/proc/self/fd/\(tree.top.descriptor)"
         return try tree.asUser {
-            let device = "\(Machine.bootID) \(FileSystem.status(path, followingLinks: true)?.device ?? 0)"
-            return Identity(id: try tree.top.entry().id, device: FileSystem.networkType(at: path) == nil ? device : nil)
+            let status = FileSystem.status(path, followingLinks: true)
+            let isLocal = FileSystem.networkType(at: path) == nil
+            return Identity(
+                id: try tree.top.entry().id,
+                device: isLocal ? "\(Machine.bootID) \(status?.device ?? 0)" : nil,
+                inode: status?.inode ?? 0,
+                isExported: isLocal && NFSExports().contains(realPath(of: tree))
+            )
         }
     }
 

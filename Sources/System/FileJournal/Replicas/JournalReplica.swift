@@ -23,12 +23,7 @@ struct JournalReplica: Sendable, Codable {
 
     var exists: Bool { (try? open()) != nil }
 
-    var ids: [SegmentID] {
-        let names = ((try? open().list(.top, limit: 100_000)) ?? []).map {
-            String(decoding: $0.path.name, as: UTF8.self)
-        }
-        return Set(names.compactMap(SegmentID.of)).sorted()
-    }
+    var ids: [SegmentID] { Set(names.compactMap(SegmentID.of)).sorted() }
 
     func open(creating: Bool = false) throws -> MountTree {
         guard creating else { return try store.open().subtree(folder) }
@@ -55,13 +50,18 @@ struct JournalReplica: Sendable, Codable {
 
     func size(_ name: String) -> Int64 { (try? open().entry(Self.path(name)))?.size ?? 0 }
 
-    /// Leaves proof that a node reaches this file system.
-    func sign(as node: NodeToken) throws {
+    /// Leaves proof that a node has the folder `source` of this file system at the mount's path.
+    func sign(as name: String, for source: String) throws {
         let tree = try open(creating: true)
-        if try tree.entry(Self.path(node.fileName)) == nil { _ = try tree.createFile(Self.path(node.fileName)) }
+        let signature = Self.path(signaturePrefix(for: source) + name)
+        if try tree.entry(signature) == nil { _ = try tree.createFile(signature) }
     }
 
-    func isSigned(by node: NodeToken) -> Bool { file(node.fileName) != nil }
+    /// The names with which nodes have signed for the folder that is `source` here.
+    func signatures(for source: String) -> [String] {
+        let prefix = signaturePrefix(for: source)
+        return names.filter { $0.hasPrefix(prefix) }.map { String($0.dropFirst(prefix.count)) }
+    }
 
     /// Deletes files if possible; what remains is deleted with the replica.
     func remove(files names: [String]) {
@@ -74,4 +74,16 @@ struct JournalReplica: Sendable, Codable {
     static func path(_ name: String) -> MountPath { MountPath.top.appending(name.utf8) }
 
     private var folder: MountPath { Self.path(name) }
+
+    private var names: [String] {
+        ((try? open().list(.top, limit: 100_000)) ?? []).map { String(decoding: $0.path.name, as: UTF8.self) }
+    }
+
+    /// It depends on the way from the store to the source, because a link may lead to another folder on each node.
+    private func signaturePrefix(for source: String) -> String {
+        let (from, to) = (store.place.split(separator: "/"), source.split(separator: "/"))
+        let common = zip(from, to).prefix { $0 == $1 }.count
+        let way = "\(from.count - common)/" + to[common...].joined(separator: "/")
+        return "seen-\(String(stableHash(way.utf8), radix: 16))-by-"
+    }
 }

@@ -9,6 +9,8 @@ struct ReplicaPlaces {
         var user: UInt32
         var group: UInt32
         var mode: UInt32
+        /// Whether this node serves the folder by NFS, so that it is the top of the file system for the others.
+        var isExported = false
     }
 
     /// The sources of the job's own mounts, and its working directory.
@@ -24,7 +26,7 @@ struct ReplicaPlaces {
         let above = folders(downTo: source, on: device)
         let ofRoot = above.prefix { $0.facts.user == 0 }.map(\.path).filter { !isVisible($0) }
         // The root file system has no top where a folder could go, and never refuses root.
-        guard above.first?.path != "/" else {
+        guard above.first?.path != "/" || above.first?.facts.isExported == true else {
             let nearest = ofRoot.last { $0 != "/" && $0 != source }
             return isAgentRoot ? nearest.map { [ReplicaStore(place: $0, owner: nil)] } ?? [] : []
         }
@@ -40,7 +42,9 @@ struct ReplicaPlaces {
             let store = ReplicaStore(place: highest, owner: user)
             if !stores.contains(store) { stores.append(store) }
         }
-        return stores
+        // The server's clients may be unable to read a store of root.
+        guard above.first?.facts.isExported == true else { return stores }
+        return stores.filter { $0.owner != nil } + stores.filter { $0.owner == nil }
     }
 
     /// A folder and those above it on one file system, from the top.
@@ -51,6 +55,7 @@ struct ReplicaPlaces {
             let path = "/" + names.prefix(count).joined(separator: "/")
             guard let facts = folder(path), facts.device == device else { break }
             found.append((path, facts))
+            if facts.isExported { break }
         }
         return found.reversed()
     }

@@ -120,7 +120,7 @@ extension SystemContainerHost: FileRollbackHost {
                 visible: job.mounts.map(\.source) + [job.workingDirectoryOnNode].compactMap(\.self)
             )
             let others =
-                try images.map { try substitutes(among: jobMounts, of: plan, images: $0) }
+                try images.map { try substitutes(among: jobMounts, of: plan, images: $0, forRollback: forRollback) }
                 ?? (hasRunOnlyElsewhere(plan) ? group.substitutesAtRestart() : [])
             let unchanged = try group.prepare(images: images, substitutes: others, fetches: forRollback)
             for mount in volumes where !mount.isExempt { try mount.prepare(images: images) }
@@ -132,12 +132,14 @@ extension SystemContainerHost: FileRollbackHost {
     private func substitutes(
         among all: [JobSpecification.Mount],
         of plan: ContainerPlan,
-        images: String
+        images: String,
+        forRollback: Bool = false
     ) throws -> Set<String> {
         try MountIdentities(images: images, job: plan.key.job.rawValue)?.substitutes(
             among: plan.specification.mountedFolders(among: all),
             user: plan.fileCredentials,
-            journals: journals[plan.key.job.rawValue]
+            journals: journals[plan.key.job.rawValue],
+            forRollback: forRollback
         ) ?? []
     }
 
