@@ -40,6 +40,7 @@ extension NodeController {
         var pending: [JobID] = []
         for record in records {
             let runner = runners[record.id]
+            runner?.advanceLimitCheckpoint(record, in: state, at: now())
             guard runner?.operation == nil,
                 CurrentJob.$id.withValue(record.id, operation: { runner?.checkpointIfDue(record, at: moment) }) != true
             else { continue }

@@ -5,7 +5,7 @@ import Logging
 
 /// Sets an alarm for the job's time limit in the container's shim (its supervising process).
 ///
-/// The limit is therefore enforced even while the agent is down.
+/// The limit is therefore enforced even while the agent is down. See ``LimitCheckpoint`` for its last seconds.
 struct TimeLimitHook: JobHook {
     let host: any ContainerHost
 
@@ -24,23 +24,27 @@ struct TimeLimitHook: JobHook {
             let began = started ?? record.incarnationStarted
         else { return }
         let end = started.flatMap { start in record.runTimeLeft(at: start).map { start + $0 } } ?? record.latestEnd
+        defer { sendAlarm(in: context) }
         guard let end, !(status.isPaused && record.shouldBeFrozen) else {
-            return setAlarm(nil, of: status.key, in: context)
+            context.container?.limitCheckpoint.setLimit(nil, warningGrace: nil)
+            return
         }
         var warning = record.specification.scheduling.warning
         // A warning signal that was due earlier was sent to the job's previous container.
         let migrationTime = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.downtime } ?? began
         if let grace = warning?.grace, end - grace < max(began, migrationTime) { warning = nil }
-        setAlarm(
+        context.container?.limitCheckpoint.setLimit(
             ContainerAlarm(end: end, warning: warning, overtime: record.specification.timeLimitGrace),
-            of: status.key,
-            in: context
+            warningGrace: record.specification.scheduling.warning?.grace
         )
     }
 
-    private func setAlarm(_ alarm: ContainerAlarm?, of key: ContainerKey, in context: HookContext) {
-        guard let status = context.container, status.exit == nil, status.alarm != alarm || status.isAlarmUnknown
+    /// Passes the container's alarm to its shim if it has changed.
+    func sendAlarm(in context: HookContext) {
+        guard let status = context.container, status.exit == nil, case let alarm = status.limitCheckpoint.alarm,
+            status.alarm != alarm || status.isAlarmUnknown
         else { return }
+        let key = status.key
         context.container?.alarm = alarm
         context.container?.isAlarmUnknown = false
         do { try host.setAlarm(alarm, of: key) } catch {

@@ -37,6 +37,7 @@ struct ContainerStatus {
     /// The time limit alarm last sent to the shim, which is unknown after an agent restart.
     var alarm: ContainerAlarm?
     var isAlarmUnknown = false
+    var limitCheckpoint = LimitCheckpoint()
     /// When the container was frozen because the node's lease expired.
     var leaseExpiredAt: Timestamp?
     /// Whether the container is being stopped with a final checkpoint because the machine is shutting down.

@@ -53,15 +53,19 @@ extension JobRunner {
         else { return false }
         // On a host without checkpoint support, try only if the job set an interval, so that the failure warns its
         // owner.
-        let supportsCheckpoints =
-            host.checkpoints != nil && !settings.missingFeatures.contains(record.specification.checkpointFeature)
-        guard supportsCheckpoints || record.specification.checkpoint.interval != nil else { return false }
+        guard supportsCheckpoints(of: record) || record.specification.checkpoint.interval != nil else { return false }
         checkpoint(record, container.key)
         return true
     }
 
-    /// When the next automatic checkpoint is due, by the job's interval or else by the cost of a checkpoint.
+    func supportsCheckpoints(of record: JobRecord) -> Bool {
+        host.checkpoints != nil && !settings.missingFeatures.contains(record.specification.checkpointFeature)
+    }
+
+    /// When the next automatic checkpoint is due, by the job's time limit, its interval, or the cost of a checkpoint.
     private func checkpointDue(_ record: JobRecord, _ moment: Timestamp) -> Timestamp? {
+        if container?.limitCheckpoint.isOver == true { return nil }
+        if container?.limitCheckpoint.isDue == true { return record.state == .running ? moment : nil }
         if record.specification.resources.checkpointsGPUs { return record.nextGPUCheckpointDue(now: moment) }
         guard settings.intervalByCost, record.specification.checkpoint.interval == nil else {
             return record.nextCheckpointDue(now: moment)
@@ -89,11 +93,12 @@ extension JobRunner {
         }
         let stopsForShutdown = controller.isShuttingDown && !open.stops && record.role.hasOwnLifecycle
         container?.isStoppedForShutdown = stopsForShutdown
+        let stopsAtLimit = container?.limitCheckpoint.stopsContainer == true && record.role.hasOwnLifecycle
         let request = CheckpointRequest(
             job: key.job,
             incarnation: key.incarnation,
             generation: open.generation,
-            stopsContainer: open.stops || stopsForShutdown,
+            stopsContainer: open.stops || stopsForShutdown || stopsAtLimit,
             expectedBytes: gpus.memory + (container?.recentSamples.last?.memory ?? .zero)
         )
         let shell = CheckpointShell(
