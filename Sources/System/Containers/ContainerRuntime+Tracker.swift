@@ -11,6 +11,14 @@ extension ContainerRuntime {
     /// Brings a frozen container's file journal up to date, or returns false if it has no tracker.
     package func summarizeFiles(of id: ContainerID) async throws -> Bool { try await callTracker(of: id, .summarize) }
 
+    /// Waits at most 10 s for the tracker of a container that has exited.
+    package func waitForTracker(of id: ContainerID) async {
+        for _ in 0..<500 {
+            guard (try? folder(of: id).tracker.isAlive) == true, (try? await Task.sleep(for: .milliseconds(20))) != nil
+            else { return }
+        }
+    }
+
     /// Starts the tracker early, so that its startup overlaps with runc's.
     ///
     /// The tracker exits when the container exits or its folder is removed.

@@ -63,18 +63,6 @@ package struct TrackedMount: Sendable {
         if let images { try journal.importSegments(from: images, prefix: journals.exportPrefix(key)) }
     }
 
-    /// Appends lines to a file, given by its path in the container; returns false if the file is outside this mount.
-    package func append(_ text: String, to file: String) throws -> Bool {
-        let name = Self.normalized(file).utf8
-        guard name.starts(with: (target + "/").utf8) else { return false }
-        let path = MountPath(name.dropFirst(target.utf8.count))
-        guard tree.hidden.isDisjoint(with: [path] + path.ancestors) else { return false }
-        let output = try tree.open(path, O_RDWR | O_APPEND)
-        let last = try output.read(at: max(0, output.entry().size - 1), count: 1)
-        try output.append(last.allSatisfy { $0 == UInt8(ascii: "\n") } ? text : "\n" + text)
-        return true
-    }
-
     static func normalized(_ path: String) -> String {
         path.split(separator: "/").filter { $0 != "." }.map { "/" + $0 }.joined()
     }

@@ -139,7 +139,7 @@ final class TrackedShell {
         return "\(folder)/images-\(name)"
     }
 
-    private func mount(images: String?) throws -> TrackedMount {
+    func mount(images: String?) throws -> TrackedMount {
         let opened = try TrackedMount(
             PathDescriptor(data),
             target: data,

@@ -20,6 +20,10 @@ package protocol FileRollbackHost: Sendable {
     ///
     /// Throws `OtherFolder` if this node lacks a folder that the job had on its previous node.
     func writableMounts(of plan: ContainerPlan, images: String?) async throws -> [TrackedMount]
+    /// Waits briefly until the journal of a container that has exited is complete.
+    ///
+    /// Until then, the journal would record the agent's own writes as those of another process.
+    func waitForJournalEnd(of key: ContainerKey) async
     /// Deletes the journals of ended jobs, and expired copies of files that a rollback set aside.
     func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool)
 }

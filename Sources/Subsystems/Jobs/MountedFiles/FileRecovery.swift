@@ -46,6 +46,7 @@ import Replication
     /// Rolls the files back to a checkpoint that this node holds.
     func prepareRestore(from entry: CatalogEntry, on checkpoints: any CheckpointHost) async throws -> Verdict {
         let (mounts, isStopped) = try await read(entry, on: checkpoints)
+        await removeEpilogue(from: mounts, writtenAfter: entry)
         let name = "checkpoint \(entry.generation)"
         let rollbacks = try await compare(
             mounts,
@@ -103,6 +104,16 @@ import Replication
         if findings.isEmpty || isAccepted { try await rollBack(rollbacks, to: "its start", &findings) }
         guard !findings.isEmpty else { return }
         try await proceed(despite: findings.doubt(since: "its start", isAccepted: isAccepted))
+    }
+
+    /// Removes the lines that the job's end has added to its log file.
+    private func removeEpilogue(from mounts: [TrackedMount], writtenAfter entry: CatalogEntry) async {
+        let owner = await context.newestState.attemptOwner(of: record)
+        guard owner.wasContinued(after: entry), record.member?.number ?? 0 == 0, let file = owner.logFile,
+            context.hasLease
+        else { return }
+        // If this fails, the comparison reports the file.
+        _ = try? await tryOnThread { try mounts.contains { try $0.removeEpilogue(from: file) } }
     }
 
     /// Reads the file journal from a checkpoint, which is extracted without its memory.

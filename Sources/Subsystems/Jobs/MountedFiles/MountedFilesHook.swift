@@ -9,7 +9,7 @@ import ResourceSamples
 /// Rolls back an interrupted job's writes to mounted files before the job starts again.
 ///
 /// When the job ends, the hook appends any warnings about those files to the job's log file, and says there if the
-/// job ran out of memory.
+/// job ran out of memory, and how it can continue.
 struct MountedFilesHook: JobHook {
     let host: any ContainerHost
     let checkpointStore: any CheckpointStore
@@ -30,14 +30,16 @@ struct MountedFilesHook: JobHook {
             case let owner = state.attemptOwner(of: record), let file = owner.logFile,
             record.isFinalExit(with: exit), context.hasLease, let host = host.fileRollback
         else { return [] }
-        var lines = (owner.fileWarnings ?? []).map { "godwit: warning: \($0)\n" }
+        var lines = (owner.fileWarnings ?? []).map { "warning: \($0)" }
         if case .signalled(_, isOutOfMemory: true) = exit, record.specification.failsOnOOM {
-            lines.append("godwit: error: Detected an oom-kill event. A process ran out of memory; request more.\n")
+            lines.append("error: Detected an oom-kill event. A process ran out of memory; request more.")
         }
-        guard case let text = lines.joined(), !text.isEmpty else { return [] }
+        if state.has(.keptCheckpoints) { lines += owner.continuationLines(after: exit, at: context.now()) }
+        guard !lines.isEmpty else { return [] }
+        await host.waitForJournalEnd(of: key)
         do {
             let mounts = try await host.writableMounts(of: context.plan(record, key), images: nil)
-            _ = try await tryOnThread { try mounts.contains { try $0.append(text, to: file) } }
+            _ = try await tryOnThread { [lines] in try mounts.contains { try $0.appendEpilogue(lines, to: file) } }
         } catch {
             context.logger.warning("job.warning.unwritten", metadata: ["job": "\(key.job)", "error": "\(error)"])
         }

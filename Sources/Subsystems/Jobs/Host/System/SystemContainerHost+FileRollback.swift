@@ -47,6 +47,8 @@ extension SystemContainerHost: FileRollbackHost {
         }
     }
 
+    package func waitForJournalEnd(of key: ContainerKey) async { await runtime.waitForTracker(of: id(key)) }
+
     package func wasStopped(_ job: JobID, at segment: SegmentID, images: String) -> Bool {
         guard let bytes = try? FileSystem.read(Self.stopMarker(of: job, in: images)) else { return false }
         return (try? JSONDecoder().decode(SegmentID.self, from: Data(bytes))) == segment
