@@ -16,6 +16,7 @@ enum HelpExamples {
         godwit job plan train.yaml
         godwit job restart train
         godwit job restart sweep --failed
+        godwit job restart train --from-checkpoint --time-limit 2h
         godwit job trigger nightly --wait
         godwit job list
         godwit job show train

@@ -75,6 +75,45 @@ package nonisolated struct WireJobRestartReply: Sendable {
   package init() {}
 }
 
+/// Continues an ended job, or the ended jobs of an array or workflow, from the kept checkpoint.
+package nonisolated struct WireJobContinueRequest: Sendable {
+  // SwiftProtobuf.Message conformance is added in an extension below. See the
+  // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
+  // methods supported on all messages.
+
+  package var job: WireJobReference {
+    get {_job ?? WireJobReference()}
+    set {_job = newValue}
+  }
+  /// Returns true if `job` has been explicitly set.
+  package var hasJob: Bool {self._job != nil}
+  /// Clears the value of `job`. Subsequent reads from it will return its default value.
+  package mutating func clearJob() {self._job = nil}
+
+  /// counted from the checkpoint; negative: none; absent: the job's limit again
+  package var timeLimitSeconds: Double {
+    get {_timeLimitSeconds ?? 0}
+    set {_timeLimitSeconds = newValue}
+  }
+  /// Returns true if `timeLimitSeconds` has been explicitly set.
+  package var hasTimeLimitSeconds: Bool {self._timeLimitSeconds != nil}
+  /// Clears the value of `timeLimitSeconds`. Subsequent reads from it will return its default value.
+  package mutating func clearTimeLimitSeconds() {self._timeLimitSeconds = nil}
+
+  /// a higher limit; 0 keeps the job's
+  package var memoryBytes: Int64 = 0
+
+  /// likewise
+  package var diskBytes: Int64 = 0
+
+  package var unknownFields = SwiftProtobuf.UnknownStorage()
+
+  package init() {}
+
+  fileprivate var _job: WireJobReference? = nil
+  fileprivate var _timeLimitSeconds: Double? = nil
+}
+
 /// Starts a run of a schedule now; the scheduled runs keep their times.
 package nonisolated struct WireJobTriggerRequest: Sendable {
   // SwiftProtobuf.Message conformance is added in an extension below. See the
@@ -294,6 +333,55 @@ nonisolated extension WireJobRestartReply: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.id != rhs.id {return false}
     if lhs.name != rhs.name {return false}
     if lhs.message != rhs.message {return false}
+    if lhs.unknownFields != rhs.unknownFields {return false}
+    return true
+  }
+}
+
+nonisolated extension WireJobContinueRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
+  package static let protoMessageName: String = _protobuf_package + ".JobContinueRequest"
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{3}time_limit_seconds\0\u{3}memory_bytes\0\u{3}disk_bytes\0")
+
+  package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
+    while let fieldNumber = try decoder.nextFieldNumber() {
+      // The use of inline closures is to circumvent an issue where the compiler
+      // allocates stack space for every case branch when no optimizations are
+      // enabled. https://github.com/apple/swift-protobuf/issues/1034
+      switch fieldNumber {
+      case 1: try { try decoder.decodeSingularMessageField(value: &self._job) }()
+      case 2: try { try decoder.decodeSingularDoubleField(value: &self._timeLimitSeconds) }()
+      case 3: try { try decoder.decodeSingularInt64Field(value: &self.memoryBytes) }()
+      case 4: try { try decoder.decodeSingularInt64Field(value: &self.diskBytes) }()
+      default: break
+      }
+    }
+  }
+
+  package func traverse<V: SwiftProtobuf.Visitor>(visitor: inout V) throws {
+    // The use of inline closures is to circumvent an issue where the compiler
+    // allocates stack space for every if/case branch local when no optimizations
+    // are enabled. https://github.com/apple/swift-protobuf/issues/1034 and
+    // https://github.com/apple/swift-protobuf/issues/1182
+    try { if let v = self._job {
+      try visitor.visitSingularMessageField(value: v, fieldNumber: 1)
+    } }()
+    try { if let v = self._timeLimitSeconds {
+      try visitor.visitSingularDoubleField(value: v, fieldNumber: 2)
+    } }()
+    if self.memoryBytes != 0 {
+      try visitor.visitSingularInt64Field(value: self.memoryBytes, fieldNumber: 3)
+    }
+    if self.diskBytes != 0 {
+      try visitor.visitSingularInt64Field(value: self.diskBytes, fieldNumber: 4)
+    }
+    try unknownFields.traverse(visitor: &visitor)
+  }
+
+  package static func ==(lhs: WireJobContinueRequest, rhs: WireJobContinueRequest) -> Bool {
+    if lhs._job != rhs._job {return false}
+    if lhs._timeLimitSeconds != rhs._timeLimitSeconds {return false}
+    if lhs.memoryBytes != rhs.memoryBytes {return false}
+    if lhs.diskBytes != rhs.diskBytes {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

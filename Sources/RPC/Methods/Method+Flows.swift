@@ -12,6 +12,17 @@ extension Method<WireJobRestartRequest, WireJobRestartReply> {
     )
 }
 
+extension Method<WireJobContinueRequest, WireJobRestartReply> {
+    /// Continues ended jobs from their kept checkpoints.
+    package static let jobContinue = Self(
+        .jobContinue,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownJob,
+        minimumFormat: 12
+    )
+}
+
 extension Method<WireJobGraphRequest, WireJobGraphReply> {
     /// The dependency graph of jobs.
     package static let jobGraph = Self(

@@ -72,7 +72,9 @@ extension Subsystem {
         }
         return Subsystem(
             "submissions",
-            routes: submit.routes + restart.routes + [Route(.gitCommit, builds.commit)]
+            routes: submit.routes + restart.routes + ContinueHandler(restarts: restart).routes + [
+                Route(.gitCommit, builds.commit)
+            ]
                 + ServiceHandler(submitHandler: submit, dependencies: services, deliveries: deliveries).routes
                 + (functionHandler?.routes ?? []),
             controllers: [ScheduleController()],

@@ -24,6 +24,7 @@ extension Endpoint {
             Endpoint(.POST, "/jobs/{job}/resize", .jobResize, "Resize a job"),
             Endpoint(.POST, "/jobs/{job}/migrate", .jobMigrate, "Migrate a job"),
             Endpoint(.POST, "/jobs/{job}/restart", .jobRestart, "Restart a job"),
+            Endpoint(.POST, "/jobs/{job}/continue", .jobContinue, "Continue an ended job from its checkpoint"),
             Endpoint(.POST, "/jobs/{job}/trigger", .jobTrigger, "Start a run of a schedule"),
             control("hold", "Hold a job"),
             control("release", "Release a job"),

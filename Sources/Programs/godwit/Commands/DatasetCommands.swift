@@ -143,7 +143,7 @@ struct DatasetRevoke: GodwitCommand {
         commandName: "revoke",
         abstract: "Revoke a grant, and stop the jobs that need it.",
         discussion: """
-            Those jobs fail at once, and their checkpoints are deleted. A user who has another grant, such as \
+            Those jobs fail at once, and their checkpoints are locked. A user who has another grant, such as \
             through an account, keeps that one. JSON: DatasetReply.
 
               godwit dataset revoke scans --user bob

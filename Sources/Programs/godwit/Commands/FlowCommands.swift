@@ -3,6 +3,7 @@ import JobClient
 import ArgumentParser
 import ControlMessages
 import ForeignJobs
+import JobModel
 import Methods
 import SwiftProtobuf
 
@@ -14,7 +15,10 @@ struct JobRestart: GodwitCommand {
         discussion: """
             A job that has ended completely gets a new id and keeps its name and owner. In an array or workflow that \
             is still running, the parts that have ended run again. Workflow jobs that depend on a restarted job run \
-            again too. 'sweep[5-10]' selects tasks. JSON: JobRestartReply.
+            again too. 'sweep[5-10]' selects tasks.
+
+            A job that did not complete keeps its last checkpoint for 7 days. With --from-checkpoint it continues from \
+            there under its old id, and its mounted files are put back as they were then. JSON: JobRestartReply.
             """
     )
 
@@ -22,6 +26,24 @@ struct JobRestart: GodwitCommand {
 
     @Flag(help: "Only the tasks or jobs that failed or were cancelled.")
     var failed = false
+
+    @Flag(help: "Continue from the last checkpoint instead of the beginning.")
+    var fromCheckpoint = false
+
+    @Option(
+        help: ArgumentHelp(
+            "The time limit from the checkpoint on. The default is the job's limit again.",
+            valueName: "duration"
+        ),
+        transform: Limit.seconds
+    )
+    var timeLimit: Double?
+
+    @Option(help: ArgumentHelp("Continue with this much memory.", valueName: "amount"), transform: parseDockerMemory)
+    var memory: ByteCount?
+
+    @Option(help: ArgumentHelp("Continue with this much disk.", valueName: "amount"), transform: parseDockerMemory)
+    var disk: ByteCount?
 
     @Option(
         help: ArgumentHelp(
@@ -37,8 +59,38 @@ struct JobRestart: GodwitCommand {
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
+    func validate() throws {
+        guard fromCheckpoint || timeLimit == nil && memory == nil && disk == nil else {
+            throw ValidationError(
+                "--time-limit, --memory and --disk need --from-checkpoint; `godwit job edit` runs a job again with changes"
+            )
+        }
+        guard !fromCheckpoint || envFrom == nil else {
+            throw ValidationError("a checkpoint has the job's environment; leave out --env-from")
+        }
+    }
+
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let reply = try await options.withJobFile(at: envFrom, outcome: "nothing was restarted", in: context) { file in
+        let reply = try await fromCheckpoint ? continueJob(in: context) : restart(in: context)
+        let what = fromCheckpoint ? "continues" : "was restarted"
+        try options.print(reply, in: context) { [$0.message("\(reply.name) \(what). \(reply.message)")] }
+        guard wait else { return .success }
+        let note = "godwit: job \(reply.name) keeps running; follow it again with 'godwit job watch \(reply.id)'\n"
+        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
+    }
+
+    private func continueJob(in context: CommandContext) async throws -> WireJobRestartReply {
+        let request = WireJobContinueRequest.with {
+            $0.job = job.reference
+            if let timeLimit { $0.timeLimitSeconds = timeLimit }
+            $0.memoryBytes = memory?.rawValue ?? 0
+            $0.diskBytes = disk?.rawValue ?? 0
+        }
+        return try await options.withConnection(in: context) { try await $0.call(.jobContinue, request) }
+    }
+
+    private func restart(in context: CommandContext) async throws -> WireJobRestartReply {
+        try await options.withJobFile(at: envFrom, outcome: "nothing was restarted", in: context) { file in
             let request = WireJobRestartRequest.with {
                 $0.job = job.reference
                 $0.onlyFailed = failed
@@ -46,10 +98,6 @@ struct JobRestart: GodwitCommand {
             }
             return try await options.withConnection(in: context) { try await $0.call(.jobRestart, request) }
         }
-        try options.print(reply, in: context) { [$0.message("\(reply.name) was restarted. \(reply.message)")] }
-        guard wait else { return .success }
-        let note = "godwit: job \(reply.name) keeps running; follow it again with 'godwit job watch \(reply.id)'\n"
-        return try await JobFollower(options: options, interruptNote: note).follow(reply.id, in: context)
     }
 }
 

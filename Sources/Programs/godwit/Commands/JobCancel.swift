@@ -13,8 +13,8 @@ struct JobCancel: GodwitCommand {
         commandName: "cancel",
         abstract: "Cancel jobs: send their stop signal, then SIGKILL after the grace period.",
         discussion: """
-            A cancelled job's checkpoints are deleted, and its logs are kept as long as its record. To resume a job \
-            later, use 'job checkpoint --stop' instead. If one job cannot be cancelled, it is reported and the others \
+            A cancelled job keeps its last checkpoint for 7 days, and its logs as long as its record. To lose no \
+            work, use 'job checkpoint --stop' instead. If one job cannot be cancelled, it is reported and the others \
             are still cancelled. A service, workspace or function is refused; use its 'remove' command.
 
             --all and --label select among your own jobs, or those of --user, and ask for confirmation. They \

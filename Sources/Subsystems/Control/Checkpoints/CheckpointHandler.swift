@@ -110,6 +110,8 @@ struct CheckpointHandler: Sendable {
             sentences.append(
                 "Cannot be restored; kept until a good one follows, or `godwit checkpoint remove` removes it."
             )
+        } else if let end = job.checkpointKeptUntil {
+            sentences.append("Kept until \(end.secondsText); `\(job.continueCommand)` continues '\(name)'.")
         } else if job.resumption?.generation == entry.generation, job.state == .queued || job.state == .restoring {
             sentences.append("'\(name)' resumes from it\(job.state == .queued ? " when capacity is free" : " now").")
         } else if job.newestGoodCheckpoint?.generation == entry.generation {

@@ -10,7 +10,7 @@ import Transport
 
 /// Answers `job restart` and `job trigger`.
 ///
-/// A job that has ended stays ended: it runs again as a new job with the same name and owner.
+/// The job runs again as a new job with the same name and owner. The ended one keeps its checkpoint.
 struct RestartHandler: Sendable {
     let replica: Replica
     let lookup: JobLookup
@@ -79,15 +79,35 @@ struct RestartHandler: Sendable {
             throw RPCFailure(.conflict, "'\(name)' has not ended; end it first with `godwit job cancel '\(name)'`")
         }
         if !record.state.isFinal { result = try await replica.job(record.id) }
-        var message = result?.message ?? ""
-        if !dependents.isEmpty {
-            let names = dependents.prefix(5).map(\.specification.name).joined(separator: ", ")
-            message += " Restarted to follow it: \(names)\(dependents.count > 5 ? " and others" : "")."
+        var message = (result?.message ?? "") + Self.message(about: dependents)
+        if namedJob.keepsCheckpoint, namedJob.isContinuable, !namedJob.role.isTask {
+            message += " It starts from the beginning. To use its checkpoint instead, cancel it and run "
+            message += "`\(namedJob.continueCommand)`."
         }
         return .with {
             $0.id = result?.id.rawValue ?? ""
             $0.name = name
             $0.message = message
+        }
+    }
+
+    /// Restarts the ended jobs of a workflow that depend on a job which runs again, and returns a message.
+    func restartDependents(of job: JobRecord, _ call: RPCCall) async throws -> String {
+        let options = RestartOptions(onlyFailed: false, indices: nil, fromFile: [], call: call)
+        let dependents = try await dependents(of: job, [], tasks: job.tasks, options)
+        if !dependents.isEmpty { _ = try await submitter.submit(dependents) }
+        return Self.message(about: dependents)
+    }
+
+    private static func message(about dependents: [Submission]) -> String {
+        let names = dependents.prefix(5).map(\.specification.name).joined(separator: ", ")
+        return names.isEmpty ? "" : " Restarted to follow it: \(names)\(dependents.count > 5 ? " and others" : "")."
+    }
+
+    func dropEndedReservation(of job: inout JobSpecification) async {
+        let shares = await replica.state.shares
+        if job.scheduling.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
+            job.scheduling.reservation = nil
         }
     }
 
@@ -277,11 +297,7 @@ struct RestartHandler: Sendable {
             job = try await secrets.decrypted(record)
         }
         job.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
-        // Drop a reservation that has ended.
-        let shares = await replica.state.shares
-        if job.scheduling.reservation.flatMap(shares.reservation).map({ $0.end > now() }) != true {
-            job.scheduling.reservation = nil
-        }
+        await dropEndedReservation(of: &job)
         var result = submitter.submission(of: job, by: record.submitter)
         // The owner's current rights apply. A restart by an administrator does not widen them.
         let isOwner = record.submitter == restart.call.user
