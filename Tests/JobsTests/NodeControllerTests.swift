@@ -79,7 +79,12 @@ struct NodeControllerTests {
 
     @Test func `A job that survives an OOM kill is warned`() async throws {
         let bench = try await Bench.started()
-        let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
+        let id = try await bench.running(
+            Bench.specification {
+                $0.resources.memory = .mebibytes(32)
+                $0.givenFailOnOOM = false
+            }
+        )
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
         bench.host.end(bench.key(id), .exited(code: 0))
         try await bench.until(id, "it completed") { $0.state == .completed }
@@ -94,7 +99,12 @@ struct NodeControllerTests {
 
     @Test func `An OOM kill is reported once while the job runs`() async throws {
         let bench = try await Bench.started()
-        let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
+        let id = try await bench.running(
+            Bench.specification {
+                $0.resources.memory = .mebibytes(32)
+                $0.givenFailOnOOM = false
+            }
+        )
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
         await bench.advance(3)
         try await bench.untilTold(id, .warned)
@@ -109,7 +119,12 @@ struct NodeControllerTests {
 
     @Test func `An old OOM kill is not blamed for a later exit`() async throws {
         let bench = try await Bench.started()
-        let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
+        let id = try await bench.running(
+            Bench.specification {
+                $0.resources.memory = .mebibytes(32)
+                $0.givenFailOnOOM = false
+            }
+        )
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
         await bench.advance(3)
         try await bench.untilTold(id, .warned)
@@ -126,7 +141,12 @@ struct NodeControllerTests {
 
     @Test func `A shell whose child was OOM-killed counts as out of memory`() async throws {
         let bench = try await Bench.started()
-        let id = try await bench.running(Bench.specification { $0.resources.memory = .mebibytes(32) })
+        let id = try await bench.running(
+            Bench.specification {
+                $0.resources.memory = .mebibytes(32)
+                $0.givenFailOnOOM = false
+            }
+        )
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
         await bench.advance(5)
         try await bench.untilTold(id, .warned)

@@ -110,15 +110,12 @@ extension JobKey {
                     + "the job fails regardless of its exit code"
             )
             .optionalField(\.container.stopsAtTimeLimit, .trueOrNil),
-        JobKey("failOnOOM", "`true` or `false`", default: "`false`")
+        JobKey("failOnOOM", "`true` or `false`", default: "`true`, but `false` for services and workspaces").since(11)
             .help(
-                "fails the job as out of memory if the kernel killed any of its processes, even if the program "
-                    + "continues and succeeds"
+                "stops the job and fails it as out of memory if the kernel kills any of its processes; with `false`, "
+                    + "only the program's exit code counts"
             )
-            .extra(
-                since: 11,
-                ValueFormat(read: { $0.reader.flag($1, path: $2) == true ? "true" : nil }, write: { _ in .flag(true) })
-            ),
+            .optionalField(\.givenFailOnOOM, .flag),
         JobKey("logFile", "absolute path", default: "none").since(10)
             .help(
                 "the file to which the program writes its own output; failure messages name it, with "

@@ -29,7 +29,7 @@ extension JobSpecificationParser {
     /// The keys that assume one program for each attempt.
     private static let keysRefusedWithSteps = [
         "arguments", "array", "schedule", "nodes", "service", "function", "batchScript", "attended", "output", "mounts",
-        "volumes", "datasets", "progress", "failOnOOM",
+        "volumes", "datasets", "progress",
     ]
 
     fileprivate mutating func steps(_ root: DocumentMapping) {

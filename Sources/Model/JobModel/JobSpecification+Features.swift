@@ -8,7 +8,18 @@ extension JobSpecification {
     var requiresOwnedNode: Bool { constraints.labels.contains { $0.key == NodeOwner.labelKey } }
 
     /// Whether the job fails if any of its processes was killed for lack of memory (OOM), whatever its exit code.
-    package var failsOnOOM: Bool { extraKeys["failOnOOM"] != nil }
+    package var failsOnOOM: Bool { givenFailOnOOM ?? !type.servesRequests }
+
+    /// The value of the key `failOnOOM`, if the job has it.
+    package var givenFailOnOOM: Bool? {
+        get { extraKeys["failOnOOM"] != nil ? true : extraKeys["survivesOOM"] != nil ? false : nil }
+        set {
+            // State format 11 takes any entry named `failOnOOM` as true, so false has another name.
+            let entry = ExtraKey("true", version: 11, isPrivate: false)
+            extraKeys["failOnOOM"] = newValue == true ? entry : nil
+            extraKeys["survivesOOM"] = newValue == false ? entry : nil
+        }
+    }
 
     /// The users that the job names for its containers.
     package var users: [String] { ([user] + extraContainers.map(\.user)).compactMap(\.self) }

@@ -7,7 +7,13 @@ package struct ExitDiagnosis: Sendable, Equatable {
 
     /// Explains an exit of a job's container.
     package init(_ exit: ContainerExit, of record: JobRecord) {
-        self.init(exit, specification: record.specification, memoryLimit: record.memoryLimit, logFile: record.logFile)
+        self.init(
+            exit,
+            specification: record.specification,
+            memoryLimit: record.memoryLimit,
+            logFile: record.logFile,
+            hasSurvivedKill: record.oomKillReported != nil
+        )
     }
 
     /// Explains an exit.
@@ -15,7 +21,8 @@ package struct ExitDiagnosis: Sendable, Equatable {
         _ exit: ContainerExit,
         specification: JobSpecification,
         memoryLimit: ByteCount?,
-        logFile: String? = nil
+        logFile: String? = nil,
+        hasSurvivedKill: Bool = false
     ) {
         var program = specification.command.first.map { "'\($0)'" } ?? "The image's command"
         // An exit does not say whose it is, but the log does.
@@ -23,7 +30,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
         let file = logFile ?? specification.logFile(ofTask: nil)
         let ownLog = "see `godwit job logs \(specification.name)`"
         let logs = file.map { "see \($0)" } ?? ownLog
-        let victim = specification.failsOnOOM ? "a process of the job" : "it"
+        let victim = hasSurvivedKill || specification.givenFailOnOOM == true ? "a process of the job" : "it"
         switch exit {
         case .exited(let code) where specification.build != nil:
             message = "The build failed with exit code \(code); \(ownLog)."

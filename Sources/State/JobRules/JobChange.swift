@@ -57,7 +57,7 @@ struct JobChange {
     mutating func recordDecision(_ decision: Decision) {
         var decision = decision
         decision.job = record.id
-        record.rememberOOMKill(in: decision)
+        rememberOOMKill(in: decision)
         queueWarningMail(about: decision)
         if decision.kind == .deadlineMissed || decision.kind == .deadlineMet {
             // A deadline has one outcome, so only the first report counts.
@@ -177,7 +177,7 @@ extension JobChange {
         _ = record.takeIncarnation()
         record.failedMigrations = nil
         record.mirror = nil
-        record.forgetUndoneOOMKill()
+        forgetUndoneOOMKill()
         record.incarnationStarted = nil
         record.openCheckpoint = nil
         record.iterationBase = record.resumption == nil ? record.ledger.total : record.iterationBase

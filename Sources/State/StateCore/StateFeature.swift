@@ -155,6 +155,10 @@ package enum StateFeature: Sendable {
     case renewableTokens
     /// The program of a failed call can leave a message for its caller.
     case failureMessages
+    /// An OOM kill of any process fails all work that ends.
+    case defaultFailOnOOM
+    /// A job counts its restarts, and records which attempt may have run.
+    case startCounts
 
     /// A job whose result is in doubt fails instead of completing.
     case resultDoubts
@@ -188,6 +192,7 @@ package enum StateFeature: Sendable {
         case .stableAddresses, .sleepCancellation, .replacedVersions: 11
         case .imageFacts: 11
         case .stacks: 11
+        case .defaultFailOnOOM, .startCounts: 12
         case .activities: 11
         case .renewableTokens, .failureMessages: 11
         case .keptCheckpoints: 12

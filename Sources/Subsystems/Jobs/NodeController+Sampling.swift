@@ -19,7 +19,7 @@ extension NodeController {
         sample()
         metrics.samplingPass.record(duration: began.duration(to: .now))
         let state = await newestState
-        for runner in runners.values { runner.reportOOMKills(state) }
+        for runner in runners.values { runner.handleOOMKills(state) }
         deleteRemovedVolumes(state)
         let records = relevantJobs(state)
         recheckMounts(among: records, state)

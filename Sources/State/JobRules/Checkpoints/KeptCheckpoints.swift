@@ -80,7 +80,7 @@ extension JobChange {
     /// The complete generations of the current iteration, without those that an OOM kill has spoilt if others exist.
     private var continuableGenerations: [CheckpointGeneration] {
         let current = record.goodCheckpoints.filter { $0.completedIterations == record.completedIterations }
-        let unspoilt = current.filter(record.precedesOOMKill)
+        let unspoilt = current.filter(precedesOOMKill)
         return (unspoilt.isEmpty ? current : unspoilt).map(\.generation)
     }
 

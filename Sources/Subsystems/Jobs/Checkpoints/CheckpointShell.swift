@@ -29,6 +29,10 @@ actor CheckpointShell {
     private var currentTask: Task<Void, Never>?
     private var outcome: CheckpointOutcome?
 
+    private struct ProcessWasKilled: Error, CustomStringConvertible {
+        let description = "one of its processes was killed for lack of memory (OOM)"
+    }
+
     /// The container to checkpoint.
     struct CheckpointSubject: Sendable {
         var key: ContainerKey
@@ -118,6 +122,8 @@ actor CheckpointShell {
                 try await earlyDump.waitUntilReady()
                 try await host.freeze(key)
                 await didFreeze()
+                // A job that is continued from this checkpoint would complete without the killed process's work.
+                if subject.specification.failsOnOOM, host.sample(key)?.memoryKills ?? 0 > 0 { throw ProcessWasKilled() }
             }
         case .liftQuota:
             do { try host.setCPULimit(nil, of: key) } catch { warn("checkpoint.quota.lift.failed", error) }

@@ -2,7 +2,7 @@ import JobModel
 import ClusterState
 import ResourceSamples
 
-/// Warns of processes that were killed for lack of memory (OOM), unless the container's exit status already shows that.
+/// Reports processes that were killed for lack of memory (OOM), unless the main program was the victim.
 struct OOMKillHook: JobHook {
     func exited(
         _ key: ContainerKey,
@@ -14,7 +14,9 @@ struct OOMKillHook: JobHook {
         // A migration or a stopping checkpoint ends the container with SIGKILL, and its exit is not the job's.
         let continues =
             record?.migration != nil || record?.openCheckpoint != nil || record?.incarnation != key.incarnation
-        if case .signalled(_, isOutOfMemory: true) = exit, !continues { return [] }
+        if case .signalled(_, isOutOfMemory: true) = exit, context.container?.exit?.isSuccess != true, !continues {
+            return []
+        }
         guard let lastSample, let warning = context.memoryWarning(record, lastSample)
         else { return [] }
         return [.job(.note([warning]))]

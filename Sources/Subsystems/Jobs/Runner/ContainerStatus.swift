@@ -51,6 +51,8 @@ struct ContainerStatus {
     var reportedOOMKills: UInt64 = 0
     /// When an OOM kill was last reported, or else when the container was first seen.
     var lastOOMReport = Timestamp.epoch
+    /// Whether the container is being stopped because one of its processes was OOM-killed.
+    var isStoppedForOOM = false
     /// The task that reports an OOM kill or a failed limit, and reverts a refused limit.
     var pendingReport: Task<Void, Never>?
     /// Whether the job's init containers and sidecars are being run.

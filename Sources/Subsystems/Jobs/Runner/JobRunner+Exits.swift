@@ -33,7 +33,11 @@ extension JobRunner {
 
     /// Replaces the exit code of a job with `failOnOOM` if a process of its run was killed, on any of its nodes.
     private func applyingFailOnOOM(_ exit: ContainerExit, _ last: CgroupSample?) async -> ContainerExit {
-        guard case .exited = exit else { return exit }
+        switch exit {
+        case .exited: break
+        case .signalled where container?.isStoppedForOOM == true: break
+        default: return exit
+        }
         let state = await newestState
         guard let record = state.job(job), record.specification.failsOnOOM else { return exit }
         if let last, last.memoryKills > 0 {
@@ -74,17 +78,26 @@ extension JobRunner {
         return highest.rawValue >= settings.memory.rawValue / 2
     }
 
-    /// Reports OOM kills in a container that is still running, because its surviving processes may hang as a result.
-    func reportOOMKills(_ state: ClusterState) {
+    /// Reports OOM kills in a container that is still running, and stops it if the job must fail for them.
+    func handleOOMKills(_ state: ClusterState) {
         guard let status = container, status.exit == nil, status.recentSamples.count > 1 else { return }
         // Use the previous sample. A kill in the newest sample may be about to end the container, and then the exit
         // reports it.
         let sample = status.recentSamples[status.recentSamples.count - 2]
-        guard sample.memoryKills > 0, let warning = hookContext.memoryWarning(state.job(job), sample) else { return }
-        container?.pendingReport = Task(name: "job.note") {
-            await status.pendingReport?.value
-            await report([.job(.note([warning]))])
+        guard let record = state.job(job), sample.memoryKills > 0 || record.oomKillReported != nil else { return }
+        if let warning = hookContext.memoryWarning(record, sample) {
+            container?.pendingReport = Task(name: "job.note") {
+                await status.pendingReport?.value
+                await report([.job(.note([warning]))])
+            }
         }
+        // The surviving processes would hang, or overwrite files with results of incomplete input. The user of an
+        // interactive job sees the kill, and keeps the session.
+        guard record.specification.failsOnOOM, record.specification.container.isAttended != true, operation == nil,
+            record.task == .run(status.key.incarnation), record.state == .running, record.migration == nil
+        else { return }
+        container?.isStoppedForOOM = true
+        stop(status.key, grace: record.specification.stopGrace)
     }
 }
 

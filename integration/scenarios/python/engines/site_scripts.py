@@ -3,7 +3,7 @@
 import os
 import signal
 
-from cluster import Cluster, restorable_unix_user
+from cluster import Cluster
 from engines import lab
 from engines.slurm_commands import COMMAND_LOOP, Shell
 from expectations import eventually, expect, expect_equal
@@ -103,23 +103,17 @@ def default_root_folder(cluster: Cluster) -> None:
     shell.expect("mkdir a; echo text >a/b; srun --container-mounts=./a:/data:ro cat /data/b", "text")
 
 
-def kill_before_migration(cluster: Cluster) -> None:
-    """An OOM kill still counts after a migration, but not after a new start."""
-    user = restorable_unix_user()
-    cluster.admin("access", "unix-users", "set", "ada", f"{user}:{user}", "--allow-root")
-    for command, state in [("godwit job migrate", "OUT_OF_MEMORY"), ("scontrol requeue", "COMPLETED")]:
-        shell = Shell(cluster)
-        job = shell.submit("--mem 60", f'echo >>starts; trap "exit 0" USR1; {COMMAND_LOOP}')
-        shell.inside(OUTGROW)
-        shell(f"{command} {job}")
-        if state == "COMPLETED":
-            shell("until [ $(wc -l <starts) = 2 ]; do sleep 1; done")
-        shell.expect(f"srun --jobid {job} sh -c 'echo $SLURM_JOB_ID'", job)
-        shell.inside("kill -USR1 $PPID; mv partial answer")
-        shell.await_state(job, state)
+def kill_stops_the_script(cluster: Cluster) -> None:
+    """A script is stopped after an OOM kill in a pipeline, and runs its trap; one that opts out completes."""
+    shell = Shell(cluster)
+    job = shell.submit("--mem 60", f"trap 'touch cleaned; exit 0' TERM; {OUTGROW} | cat; sleep 600 & wait")
+    shell.await_state(job, "OUT_OF_MEMORY")
+    expect((shell.folder / "cleaned").exists(), "the script's trap has not run")
+    (shell.folder / "tolerant").write_text(f"#!/bin/sh\n#GODWIT failOnOOM=false\n{OUTGROW} | cat; sleep 4\n")
+    shell("sbatch --wait --mem 60 tolerant")
 
 
 CHECKS = [
     exclusions, thread_counts, mpi_type, servers, allocations, abandoned_allocation, kill_on_another_node,
-    default_root_folder, kill_before_migration,
+    default_root_folder, kill_stops_the_script,
 ]
