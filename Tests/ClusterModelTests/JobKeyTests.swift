@@ -84,7 +84,8 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "checkpoint": ["onConflict": "wait"]],
         ["name": "a", "image": "/i", "resources": ["memory": "1GiB", "maxMemory": "2GiB"]],
         ["name": "a", "image": "/i", "resources": ["licences": ["solver": "2", "cfd_v2.1@flex": "1"]]],
-        ["name": "a", "image": "/i", "failOnOOM": true],
+        ["name": "a", "image": "/i", "failOnOOM": true], ["name": "a", "image": "/i", "failOnOOM": false],
+        ["name": "a", "image": "/i", "checkpoint": ["keepFiles": true]],
         ["name": "a", "image": "/i", "files": [["from": "/conf", "to": "/etc/a", "readOnly": true]]],
         [
             "name": "a", "image": "/i", "volumes": [["name": "code", "to": "/code"]],

@@ -81,9 +81,9 @@ struct BatchScriptTests {
         var answer = WireFailure()
         answer.message = "Not every node runs a version of godwitd that knows this; upgrade n2 first."
         let old = CommandFailure(answer)
-        let (run, sent) = try await Self.submit([], to: ScriptedAgent().fail(nil, nil, old, old))
+        let (run, sent) = try await Self.submit([], to: ScriptedAgent().fail(nil, nil, old))
         #expect(run.status == .success && run.diagnostics.contains("until all nodes are upgraded"))
-        #expect(sent.map(\.requiredVersion) == [11, 10, 9])
+        #expect(sent.map(\.requiredVersion) == [10, 9])
     }
 
     @Test func bytesThatAreNoTextAreEscaped() throws {

@@ -1,13 +1,12 @@
-import ControlMessages
 import ForeignJobs
 import JobFile
 import JobModel
 import Testing
 
-/// `#GODWIT` lines, and the cluster's default for the recovery of scripts.
+/// `#GODWIT` lines, and the recovery of scripts.
 struct ScriptKeysTests {
-    private func convert(_ lines: String, restores: Bool = false) throws -> (job: JobSpecification, remarks: String) {
-        try BatchScriptTests.convert("#!/bin/sh\n\(lines)\ntrue\n".utf8) { $0.restoresScripts = restores }
+    private func convert(_ lines: String) throws -> (job: JobSpecification, remarks: String) {
+        try BatchScriptTests.convert("#!/bin/sh\n\(lines)\ntrue\n".utf8)
     }
 
     @Test func keysAreAddedToThoseOfTheOptions() throws {
@@ -27,19 +26,20 @@ struct ScriptKeysTests {
     }
 
     @Test(arguments: [
-        ("", false, "restart"), ("", true, "restore"), ("#PBS -N a", true, "restore"),
-        ("#SBATCH --no-requeue", true, "fail"), ("#GODWIT checkpoint.recovery=restart", true, "restart"),
-        ("#SBATCH --no-requeue\n#GODWIT checkpoint.recovery=restore", false, "restore"),
+        ("", "restore", true), ("#PBS -N a", "restore", true), ("#SBATCH --gpus=1", "restore", true),
+        ("#SBATCH --network=host", "restart", true), ("#SBATCH --no-requeue", "fail", false),
+        ("#SBATCH --requeue", "restore", false), ("#PBS -r y", "restore", false),
+        ("#GODWIT checkpoint.recovery=restart", "restart", false),
+        ("#SBATCH --no-requeue\n#GODWIT checkpoint.recovery=restore", "restore", true),
     ])
-    func theScriptWinsOverTheClustersDefault(lines: String, restores: Bool, expected: String) throws {
-        #expect(try convert(lines, restores: restores).job.checkpoint.recovery.rawValue == expected)
+    func aScriptIsRolledBackUnlessItAsksForItsFiles(lines: String, recovery: String, rollsBack: Bool) throws {
+        let job = try convert(lines).job
+        #expect(job.checkpoint.recovery.rawValue == recovery)
+        #expect(job.rollsBackRestarts == rollsBack)
     }
 
-    @Test func aScriptWithAnImageGetsTheClustersDefault() async throws {
-        var access = WireAccessReply()
-        access.restoresScripts = true
-        let (_, sent) = try await BatchScriptTests.submit([], to: ScriptedAgent().answer(access))
-        #expect(sent.first?.checkpoint.recovery == .restore)
+    @Test func aScriptThatAsksForRequeuesIsStillRolledBackToItsCheckpoints() throws {
+        #expect(try convert("#SBATCH --requeue").job.tracksFiles)
     }
 
     @Test(arguments: [
@@ -60,7 +60,7 @@ struct ScriptKeysTests {
     }
 
     @Test func aLineAfterTheFirstCommandIsReported() throws {
-        let (job, remarks) = try convert("date\n#GODWIT checkpoint.recovery=restore")
-        #expect(job.checkpoint.recovery == .restart && remarks.contains("differs (unknown): #GODWIT"))
+        let (job, remarks) = try convert("date\n#GODWIT checkpoint.recovery=restart")
+        #expect(job.checkpoint.recovery == .restore && remarks.contains("differs (unknown): #GODWIT"))
     }
 }

@@ -64,17 +64,6 @@ struct SiteScriptTests {
         #expect(try !convert("-c 1", "#GODWIT failOnOOM=false").job.failsOnOOM)
     }
 
-    @Test func duringAnUpgradeTheSubmissionAndTheJobWarnOfOOMKills() async throws {
-        var refusal = WireFailure()
-        refusal.message = "Not every node runs a version of godwitd that knows this; upgrade n2 first."
-        let agent = ScriptedAgent().fail(nil, nil, CommandFailure(refusal))
-        let (run, sent) = try await BatchScriptTests.submit([], to: agent)
-        let warning = "this job can count as completed"
-        #expect(run.diagnostics.contains("differs (limits): \(warning)"))
-        #expect(sent.map(\.failsOnOOM) == [true, false])
-        #expect(sent.map { $0.command[2].contains("\necho 'godwit: warning: \(warning)") } == [false, true])
-    }
-
     @Test func sbatchPrintsALaterDifferenceOnce() {
         let note = Remark(note: "early")
         var difference = Remark(note: "late")

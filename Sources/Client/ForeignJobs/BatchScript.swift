@@ -170,7 +170,7 @@ final class BatchScript {
     // MARK: Launch
 
     /// The launcher's last line.
-    static let scriptStart = #"exec "$godwit_files/script" "$@""#
+    private static let scriptStart = #"exec "$godwit_files/script" "$@""#
 
     /// Makes the script the job's command.
     ///
@@ -185,9 +185,8 @@ final class BatchScript {
         followLinks(in: streamPaths.map { (0, $0) } + [(0, folder)] + scanner.namedPaths)
         scanner.addRemarks()
         SiteModules(script: self).enable()
-        if submitter.sbatch?.isAllocation != true, draft.scriptKeys?.sets("failOnOOM") != true {
-            draft.set("failOnOOM", .unquoted("true"))
-        }
+        // Each step of an allocation reports its own exit code to the user.
+        if submitter.sbatch?.isAllocation == true { draft.set("failOnOOM", .unquoted("false")) }
         let (text, format) = argument(of: content)
         if text.utf8.count > Self.byteLimit {
             draft.refuse(.wholeFile, "", "the script is larger than 120 KiB; move a part into a file that it calls")

@@ -73,6 +73,7 @@ final class Draft {
     /// The variables of the file `.env` beside a Compose file.
     var fileVariables: [String: String] = [:]
     private var values: [(path: String, node: DocumentNode)] = []
+    private var hasDefaultRetries = false
     private var expansionBytes = 0
     private var variablePositions: [String: Int] = [:]
 
@@ -155,8 +156,9 @@ final class Draft {
         problems.append(DocumentProblem(position: place, path: String(subject.prefix(100)), message: message))
     }
 
-    /// Sets the number of retries, capped at Godwit's maximum.
-    func setRetries(_ count: Int, at line: Int, because reason: String? = nil) {
+    /// Sets the number of retries, capped at Godwit's maximum; `isDefault` if the file does not give it.
+    func setRetries(_ count: Int, isDefault: Bool = false, at line: Int, because reason: String? = nil) {
+        hasDefaultRetries = isDefault && count > 0
         if count > 100 { remark(line, "", .retries, "the job is retried at most 100 times") }
         if count > 0 { set("retries.limit", .unquoted("\(min(count, 100))"), because: reason) }
     }
@@ -238,18 +240,17 @@ final class Draft {
     }
 
     private func chooseRecovery() {
-        let key = "checkpoint.recovery"
+        // The script's own setting overrides --no-requeue, which workflow engines add automatically.
         if scriptKeys?.setsRecovery == true {
-            // The script's own setting also overrides --no-requeue, which workflow engines add automatically.
-            _ = remove(key)
-            keyComments[key] = nil
-        } else if !has(key), scriptKeys != nil, submitter.restoresScripts {
-            set(key, .unquoted("restore"), because: "the cluster's default for scripts")
-        } else if !has(key) {
-            let reason = "as in the original system, a lost job restarts; with restore it resumes from a checkpoint"
-            set(key, .unquoted("restart"), because: reason)
+            _ = remove("checkpoint.recovery")
+            keyComments["checkpoint.recovery"] = nil
         }
+        guard hasDefaultRetries, !mounts.allSatisfy(\.isReadOnly) || !volumes.isEmpty || runsOnNodeFiles else { return }
+        set("checkpoint.keepFiles", .unquoted("false"), because: "the file does not ask for its retries")
     }
+
+    /// Lets a script that asks to be run again find the files of its earlier run.
+    func keepFiles(because option: String) { set("checkpoint.keepFiles", .unquoted("true"), because: option) }
 
     private func node(of key: String) -> DocumentNode? {
         if let whole = values.first(where: { $0.path == key }) { return whole.node }

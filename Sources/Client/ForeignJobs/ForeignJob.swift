@@ -38,7 +38,7 @@ package struct ForeignJob: Sendable {
     /// The volumes that its stack must create.
     let createdVolumes: [(name: String, size: Double?)]
     /// A valid job document, whose source positions refer to the original file.
-    private(set) var document: DocumentNode
+    let document: DocumentNode
     /// The explanatory comments of the converted file, by key path.
     let keyComments: [String: String]
 
@@ -82,25 +82,6 @@ package struct ForeignJob: Sendable {
 
     /// Whether the job has a top-level key such as `user` or `notify`.
     package func has(_ key: String) -> Bool { document[key] != nil }
-
-    /// Makes a script warn on its standard error that it runs without `failOnOOM`, and returns that warning.
-    ///
-    /// A workflow engine does not show its user what the submission prints. The result is nil if the script has turned
-    /// the key off.
-    package mutating func addOOMWarning() -> Remark? {
-        guard document["failOnOOM"]?.scalar?.lowercased() != "false" else { return nil }
-        let warning =
-            "this job can count as completed although a command is killed for lack of memory (OOM), because it was "
-            + "submitted before all nodes were upgraded; check the exit code of each command"
-        guard case .sequence(let words)? = document["command"]?.content else { return nil }
-        let ending = BatchScript.scriptStart + "\n"
-        let command = words.map { word -> DocumentNode in
-            guard let launcher = word.scalar, launcher.hasSuffix(ending) else { return word }
-            return .text("\(launcher.dropLast(ending.count))echo 'godwit: warning: \(warning)' >&2 || :\n\(ending)")
-        }
-        document = .mapping(document.pairs.map { ($0.text, $0.text == "command" ? .list(command) : $1) })
-        return Remark(line: 0, subject: "", difference: .limits, reason: warning)
-    }
 
     /// Whether the job has a schedule, so that submitting it twice would duplicate every run.
     package var isScheduled: Bool { has("schedule") }
@@ -162,8 +143,6 @@ package struct Submitter {
     package var image: Image?
     /// The cluster's default image, for a file that names none.
     package var defaultImage: Image?
-    /// Whether scripts resume from a checkpoint by default when they are recovered, instead of restarting.
-    package var restoresScripts = false
     /// The time of the submission.
     package var now = Timestamp.epoch
     /// The absolute paths that a node mounts automatically into a job without an image.

@@ -142,7 +142,12 @@ struct KubernetesJob {
         let perIndexLimit = job["backoffLimitPerIndex"]
         let limit = perIndexLimit ?? job["backoffLimit"]
         let retries = limit?.count ?? 6
-        draft.setRetries(retries, at: limit?.position.line ?? 0, because: limit == nil ? "the Kubernetes default" : nil)
+        draft.setRetries(
+            retries,
+            isDefault: limit == nil,
+            at: limit?.position.line ?? 0,
+            because: limit == nil ? "the Kubernetes default" : nil
+        )
         if retries > 0 {
             draft.set("retries.backoff", .unquoted("10s"))
             draft.set("retries.maximumBackoff", .unquoted("6m"))

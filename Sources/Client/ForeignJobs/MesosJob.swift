@@ -77,6 +77,7 @@ struct MesosJob {
         let retries = root["retries"]
         draft.setRetries(
             retries?.count ?? 2,
+            isDefault: retries == nil,
             at: retries?.position.line ?? 0,
             because: retries == nil ? "the Chronos default" : nil
         )

@@ -134,6 +134,7 @@ struct NomadJob {
         let count = isUnlimited ? Int.max : (restartCount + 1) * (rescheduleCount + 1) - 1
         draft.setRetries(
             count,
+            isDefault: restarts.isEmpty && reschedules.isEmpty,
             at: (restarts + reschedules).last?.position.line ?? 0,
             because: "restart and reschedule together"
         )

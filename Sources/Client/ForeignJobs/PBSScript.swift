@@ -103,6 +103,7 @@ struct PBSScript {
         draft.name = options["N"]?.value ?? name.cut(at: ".").head
         if let shell = options["S"] { script.interpreter = shell.value.cut(at: "@").head }
         if options["r"]?.value == "n" { draft.set("checkpoint.recovery", .unquoted("fail"), because: "-r n") }
+        if options["r"]?.value == "y" { draft.keepFiles(because: "-r y") }
         script.set("PBS_JOBNAME", to: name)
         script.set("PBS_O_WORKDIR", to: submitter.folder)
         script.set("PBS_O_HOST", to: submitter.host)

@@ -5,7 +5,7 @@ import JobModel
 /// The keys are merged into the converted document, so they are validated and authorized like those of any job file.
 struct ScriptKeys {
     private static let marker = "#GODWIT"
-    private static let example = "checkpoint.recovery=restore"
+    private static let example = "checkpoint.interval=10m"
     /// Keys that `#GODWIT` lines cannot set, because the script's environment and launcher are derived from them.
     private static let reservedKeys = """
         name image command arguments expandCommand env user array nodes launch attended service function batchScript \

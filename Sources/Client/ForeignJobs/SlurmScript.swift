@@ -321,6 +321,11 @@ struct SlurmScript {
 
     private func readTermination() {
         if options["no-requeue"] != nil { draft.set("checkpoint.recovery", .unquoted("fail"), because: "--no-requeue") }
+        if options["requeue"] != nil { draft.keepFiles(because: "--requeue") }
+        script.launchVariables.insert("SLURM_RESTART_COUNT")
+        script.setupCommands.append(
+            "[ -z \"$GODWIT_RESTART_COUNT\" ] || export SLURM_RESTART_COUNT=$GODWIT_RESTART_COUNT"
+        )
         // The default of KillWait in slurm.conf.
         script.stopAllProcesses(grace: 30)
         var limit = 0

@@ -124,7 +124,6 @@ package struct Conversion: Sendable {
                 submitter.secretNames = defaults.secretNames
                 submitter.volumeNames = defaults.volumeNames
                 submitter.allowedFolders = defaults.allowedFolders
-                submitter.restoresScripts = defaults.restoresScripts
                 submitter.bytes = bytes
                 submitter.isPrinted = isPrinted
                 if let jobs = try read(text, submitter) { return jobs }
@@ -191,8 +190,6 @@ struct ClusterDefaults {
     var secretNames: [String] = []
     /// The names of the user's volumes.
     var volumeNames: [String] = []
-    /// Whether scripts recover from their checkpoints by default.
-    var restoresScripts = false
 }
 
 extension ClusterDefaults {
@@ -204,7 +201,6 @@ extension ClusterDefaults {
         if access.closedGates.contains("paths"), access.accounts.contains(where: { $0.user == user }) {
             allowedFolders = paths.map { ($0.path, $0.isWritable) }
         }
-        restoresScripts = access.restoresScripts
         if access.runsOnNodes { image = .rootFolder("/") }
         guard case let text = access.defaultImage, !text.isEmpty else { return }
         image = text.hasSuffix("/") ? .rootFolder(text) : .named(text)

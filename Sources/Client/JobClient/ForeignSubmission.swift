@@ -9,6 +9,8 @@ import Methods
 extension Submission {
     /// The maximum number of attempts to find a free name, which concurrent submissions may take first.
     private static let attemptLimit = 100
+    /// A key that agents of version 0.6.0 do not know.
+    private static let keepFilesKey = "checkpoint.keepFiles"
 
     /// Converts the file, or returns nil if it is not in another system's format.
     func foreignJob() async throws -> ForeignJob? {
@@ -57,7 +59,6 @@ extension Submission {
     /// name.
     func perform<Reply>(with job: ForeignJob, _ sendRequest: (WireDocument) async throws -> Reply) async throws -> Reply
     {
-        var job = job
         report(.remarks(job.remarks))
         let differences = job.differences(beyond: conversion.acceptedDifferences)
         guard differences.isEmpty else {
@@ -80,8 +81,10 @@ extension Submission {
                     omittedKeys.insert("notify").inserted
                 {
                     report(.remarks([Remark(note: "no mail is sent: administrators do not allow its address here")]))
-                } else if Self.needsUpgrade(failure), job.has("failOnOOM"), omittedKeys.insert("failOnOOM").inserted {
-                    if let warning = job.addOOMWarning() { report(.remarks([warning])) }
+                } else if failure.problems.contains(where: { $0.path == Self.keepFilesKey }),
+                    omittedKeys.insert(Self.keepFilesKey).inserted
+                {
+                    report(.remarks([Remark(note: "until the agents are upgraded, \(Self.keepFilesKey) is left out")]))
                 } else if Self.needsUpgrade(failure), conversion.sbatch == nil,
                     omittedKeys.isDisjoint(with: ForeignJob.newerKeys)
                 {
@@ -104,7 +107,7 @@ extension Submission {
 
     /// Whether the agent, or another node of its cluster, is too old for a key.
     private static func needsUpgrade(_ failure: RPCFailure) -> Bool {
-        failure.problems.contains { ForeignJob.newerKeys.contains($0.path) || $0.path == "failOnOOM" }
+        failure.problems.contains { ForeignJob.newerKeys.contains($0.path) }
             || failure.reason.code == .upgradeNeeded
     }
 

@@ -30,6 +30,13 @@ extension JobKey {
                     + "checkpoint, restart from the beginning, or fail"
             )
             .field(\.checkpoint.recovery, .choice, writtenIf: \.hasCheckpointRules),
+        JobKey("checkpoint.keepFiles", "`true` or `false`", default: "automatic").since(11)
+            .help(
+                "whether a start from the beginning keeps what the earlier run wrote to mounts and volumes, for a "
+                    + "program that resumes from those files. By default they are kept only for the `retries` and the "
+                    + "`recovery: restart` that you ask for"
+            )
+            .optionalField(\.keepsFiles, .flag),
         JobKey("checkpoint.onConflict", "`restart`, `continue` or `wait`", default: "automatic").since(11)
             .help(
                 "what happens when files in mounts or volumes have changed since the checkpoint and cannot be put "

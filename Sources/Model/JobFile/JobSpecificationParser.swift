@@ -53,6 +53,13 @@ package struct JobSpecificationParser {
             if let mapping { for (_, binding) in section.bindings { binding.read(&self, mapping) } }
             if reader.problems.count > problemCount { invalidKeys.insert(section.name) }
         }
+        // Only now is it known whether other keys have implied restarts or retries.
+        let asksForRestart =
+            if case .scalar("restart", _)? = root["checkpoint"]?.value(at: "recovery")?.content { true } else { false }
+        let asksForRetries = root["retries"]?.value(at: "limit") != nil && job.retries.limit > 0
+        if !asksForRestart, !asksForRetries, job.checkpoint.recovery == .restart || job.retries.limit > 0 {
+            job.rollBackByDefault()
+        }
     }
 }
 

@@ -174,7 +174,10 @@ package struct StackFile: Sendable, Equatable {
         if isStep {
             // A step talks to the services, so it needs an address, and its connections would not survive a restore.
             if job.network == nil, !job.usesHostNetwork { job.network = JobSpecification.Network() }
-            if node.value(at: "checkpoint") == nil { job.checkpoint.recovery = .restart }
+            if node.value(at: "checkpoint") == nil {
+                job.checkpoint.recovery = .restart
+                if job.retries.limit == 0 { job.rollBackByDefault() }
+            }
         }
         members.append(Member(name: short, specification: job, path: path, position: node.position))
     }

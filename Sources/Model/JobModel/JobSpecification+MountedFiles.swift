@@ -7,12 +7,47 @@ extension JobSpecification {
             && (runsOnNodeFiles || mounts.contains { !$0.isReadOnly } || volumes.contains { !$0.isReadOnly })
     }
 
-    /// Whether the job's writes are also journaled, so that they can be undone.
+    /// The value of the key `checkpoint.keepFiles`, if the job has it.
+    package var keepsFiles: Bool? {
+        get { extraKeys["checkpoint.keepFiles"].map { $0.text == "true" } }
+        // State format 11 stores the entry, so that jobs need not be refused during an upgrade.
+        set { extraKeys["checkpoint.keepFiles"] = newValue.map { ExtraKey("\($0)", version: 11, isPrivate: false) } }
+    }
+
+    /// Whether a retry after a failure of the program first undoes the failed run's changes to files.
+    package var rollsBackRetries: Bool { comparesFiles && keepsFiles == false }
+
+    /// Whether a start from the beginning first undoes the changes of a run that was interrupted.
     ///
-    /// A job that Godwit does not checkpoint is exempt, because it may keep its own checkpoints in those files.
+    /// A user who asks for restarts has a program that resumes from its own files. So has one who asks for retries,
+    /// and without checkpoints those files are all the progress that the job has.
+    package var rollsBackRestarts: Bool {
+        guard comparesFiles, !execution.isExternallyManaged else { return false }
+        if let keepsFiles { return !keepsFiles }
+        return checkpoint.recovery == .restore && (retries.limit == 0 || isRestorable)
+    }
+
+    /// Whether the job's writes are journaled, so that they can be undone.
     package var tracksFiles: Bool {
-        comparesFiles && checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && !reusesContainer
-            && container.devices == nil && container.isAttended != true && !execution.isExternallyManaged
-            && (!type.isCoscheduled || container.usesHostNetwork != true) && !nestsContainers
+        (rollsBackRestarts || comparesFiles && isRestorable) && trackingBlocker == nil
+    }
+
+    /// Why the job's writes cannot be journaled, or nil if they can.
+    package var trackingBlocker: String? {
+        if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
+        if nestsContainers { return "it starts containers of its own (`nestedContainers`)" }
+        let writers =
+            mounts.filter { !$0.isReadOnly }.map(\.container) + volumes.filter { !$0.isReadOnly }.map(\.container)
+        return writers.contains { $0 != nil } ? "an init container or sidecar can write to them" : nil
+    }
+
+    /// Keeps restarts and retries that are only defaults from running the job on its half-written files.
+    package mutating func rollBackByDefault() {
+        if keepsFiles == nil, comparesFiles { keepsFiles = false }
+    }
+
+    private var isRestorable: Bool {
+        checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && container.isAttended != true
+            && !execution.isExternallyManaged
     }
 }

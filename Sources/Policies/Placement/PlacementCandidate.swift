@@ -90,8 +90,8 @@ package struct PlacementCandidate: Sendable {
             for node in record.occupiedNodes where node != record.migration?.destination || record.gpus(on: node) != nil
             { heldGPUs[node] = record.gpuClaims(on: node) }
         }
-        if record.state == .queued, checkpoint == nil, record.lastExit.map(ExitDiagnosis.isLoss) == true,
-            specification.tracksFiles
+        if record.state == .queued, checkpoint == nil, specification.tracksFiles, specification.rollsBackRestarts,
+            record.wasInterrupted
         {
             rollbackNode = record.node
         }

@@ -25,16 +25,13 @@ package enum SecuritySetting: String, Sendable, Codable, CaseIterable {
     }
 }
 
-/// The rules for Slurm and PBS scripts and other imported job files: where they run without an image, and how they
-/// recover.
+/// The rules for Slurm and PBS scripts and other imported job files: where they run without an image.
 package struct ScriptRules: Sendable, Codable, Equatable {
     /// The default image, or a folder with a root file system if it ends with a slash; nil for none.
     package var image: String?
     /// Whether jobs may use the node's own root file system in place of an image.
     package var runsOnNodes: Bool
-    /// Whether `checkpoint.recovery` of Slurm and PBS scripts defaults to `restore`.
-    ///
-    /// False is stored as nil.
+    /// A setting of state format 11, which has no effect because scripts are always restored.
     package var restores: Bool?
 
     package init(image: String? = nil, runsOnNodes: Bool = false) {

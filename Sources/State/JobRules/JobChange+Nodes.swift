@@ -84,6 +84,7 @@ extension JobChange {
         trigger = Reason(nodes[node]?.state == .lost ? .nodeLost : .nodeLeft, node: node)
         if migrationNodeGone(node, cause: cause) { return }
         if record.state.mayHaveContainer, record.node == node {
+            if record.state == .starting { markAttemptAsRun() }
             let waits = isMirrorUnreachable && record.request?.isCancel != true
             return waits ? awaitMirror(because: cause) : handleContainerEnd(.lost, cause: cause)
         }

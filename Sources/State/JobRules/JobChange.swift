@@ -199,6 +199,7 @@ extension JobChange {
             throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); the start report is outdated.")
         }
         let waited = time - record.stateSince
+        countStart()
         record.incarnationStarted = time
         record.firstStarted = record.firstStarted ?? time
         record.failedRestores = []

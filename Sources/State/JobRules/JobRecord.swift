@@ -99,6 +99,10 @@ package struct JobRecord: Sendable, Codable, Equatable {
     ///
     /// This is at most `retries.limit`. Lost containers are not counted.
     package internal(set) var retriesUsed = 0
+    /// Nil for most jobs that have started only once.
+    ///
+    /// Stored since state format 12.
+    @BoxedOptional var starts: StartCounts?
     /// ``crashLoopCount`` under its stored name.
     var quickLosses = 0
     /// The number of consecutive containers that were lost soon after their start.

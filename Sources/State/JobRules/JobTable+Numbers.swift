@@ -38,6 +38,7 @@ extension JobRecord {
     /// The environment variables that tell a container which job it is.
     package var identityVariables: [JobSpecification.EnvironmentVariable] {
         (flow?.variables ?? []) + (number.map { [.init(name: "GODWIT_JOB_NUMBER", value: "\($0)")] } ?? [])
+            + (restartCount > 0 ? [.init(name: "GODWIT_RESTART_COUNT", value: "\(restartCount)")] : [])
     }
 
     /// The job number of a task's array.

@@ -204,6 +204,7 @@ extension RandomCluster {
             .checkpointDamaged(job: job.id, generation: generation, reason: "A bad block.", time: now),
             .checkpointRetired(job: job.id, generation: generation), .stopForShutdown(job: job.id, time: now),
             .warnAboutFiles(job: job.id, text: "A file has changed.", time: now),
+            .requestRequeue(job: job.id, by: admin, time: now),
         ])
     }
 

@@ -358,7 +358,6 @@ struct AccessScripts: GodwitCommand {
 
               godwit access scripts --image debian:12
               godwit access scripts --image none --on-nodes
-              godwit access scripts --restore
             """
     )
 
@@ -376,14 +375,15 @@ struct AccessScripts: GodwitCommand {
     @Flag(inversion: .prefixedNo, help: "Whether jobs may run with the node's own software.")
     var onNodes: Bool?
 
-    @Flag(inversion: .prefixedNo, help: "Whether lost Slurm and PBS scripts resume from their checkpoints by default.")
-    var restore: Bool?
+    /// Accepted so that setup scripts keep working: batch scripts always resume from their checkpoints.
+    @Flag(help: .private)
+    var restore = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func validate() throws {
-        if image == nil, onNodes == nil, restore == nil {
-            throw ValidationError("give --image, --on-nodes, --no-on-nodes, --restore or --no-restore")
+        if image == nil, onNodes == nil, !restore {
+            throw ValidationError("give --image, --on-nodes or --no-on-nodes")
         }
     }
 
@@ -394,13 +394,8 @@ struct AccessScripts: GodwitCommand {
             request.image += "/"
         }
         if let onNodes { request.runsOnNodes = onNodes }
-        if let restore { request.restores = restore }
         let reply = try await options.withConnection(in: context) { [request] in
             try await $0.call(.accessScripts, request)
-        }
-        // A leader of an older release silently ignores `restores`, so check that the setting took effect.
-        guard restore != true || reply.restoresScripts else {
-            throw CommandFailure(.failure, "the leader does not know --restore; upgrade all nodes first")
         }
         try options.print(reply, in: context) { $0.access(reply) }
         return .success

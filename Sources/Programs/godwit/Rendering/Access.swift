@@ -47,7 +47,6 @@ extension Presentation {
         if reply.requestsPerSecond > 0 { fields.add("request rate", "\(reply.requestsPerSecond) per second and user") }
         fields.add("default image", reply.defaultImage)
         fields.add("node software", reply.runsOnNodes ? "available to jobs" : "")
-        fields.add("lost scripts", reply.restoresScripts ? "restored from checkpoints" : "")
         add("may vote", names: reply.allowedVoters.isEmpty ? ["any node"] : reply.allowedVoters, .plain)
         add("unconfined jobs", names: reply.unconfinedJobs, .plain)
         return fields.lines(self)

@@ -131,6 +131,8 @@ extension SlurmClient {
                 .with {
                     $0.job.nameOrID = job.id
                     $0.fromBeginning = true
+                    // A script requeues itself after it has saved its own state.
+                    $0.keepsFiles = true
                     $0.noWait = true
                 }
             )

@@ -58,7 +58,7 @@ extension Command {
         case .flow(.cancelRange): .jobCancel
         case .job(.requestCancel): Self.cancellation(of: record)
         case .checkpoint(.requestCheckpoint): .jobCheckpoint
-        case .checkpoint(.requestRestore): .jobRestore
+        case .checkpoint(.requestRestore), .checkpoint(.requestRequeue): .jobRestore
         case .migration(.beginMigration): .jobMigrate
         case .steer(.steer(let control, _)): Activity.Action(rawValue: "job.\(control.verb.rawValue)")
         case .steer(.changeObjective): .jobUpdate

@@ -31,6 +31,7 @@ extension Command {
         case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
             .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")
         case .checkpoint(.requestRestore(let job, _, _, _)): .onJob(job, "Asked to restore")
+        case .checkpoint(.requestRequeue(let job, _, _)): .onJob(job, "Asked to requeue")
         case .checkpoint(.importCheckpoint(let imported)): .onJob(imported.job, "Imported a checkpoint of")
         case .checkpoint(.continueJob(let request)): .onJob(request.job, "Continued")
         case .checkpoint(.adoptCheckpoints(let adoption)): .onJob(adoption.job, "Adopted checkpoints of")

@@ -60,13 +60,17 @@ package enum CheckpointCommand: SubsystemCommand {
     ///
     /// Requires state format 12.
     indirect case continueJob(Continuation)
+    /// Restarts a job from the beginning, on its mounted files as they are.
+    ///
+    /// Requires state format 12.
+    case requestRequeue(job: JobID, by: UserID, time: Timestamp)
 
     /// The commands' names in the replicated log, which must never change.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case requestCheckpoint, requestRestore, importCheckpoint, removeCheckpoint, releaseCheckpoint, restoreFailed
         case beginCheckpoint, checkpointRecorded, checkpointFailed, checkpointDamaged, checkpointRetired, passOver
         case continueJob
-        case barrierReached, stopForShutdown, warnAboutFiles, adoptCheckpoints
+        case barrierReached, stopForShutdown, warnAboutFiles, adoptCheckpoints, requestRequeue
     }
 
     package var requiredVersion: Int {
@@ -76,7 +80,7 @@ package enum CheckpointCommand: SubsystemCommand {
             return max(6, submission.requiredVersion)
         }
         return switch self {
-        case .continueJob: 12
+        case .continueJob, .requestRequeue: 12
         case .warnAboutFiles, .adoptCheckpoints: 11
         case .restoreFailed(let failure) where failure.code == .checkpointOutdated: 11
         case .barrierReached, .stopForShutdown: 10
@@ -101,7 +105,7 @@ package enum CheckpointCommand: SubsystemCommand {
             .checkpointFailed(_, _, _, _, let time), .checkpointDamaged(_, _, _, let time),
             .passOver(_, _, _, let time), .barrierReached(_, _, _, let time), .stopForShutdown(_, let time):
             time
-        case .warnAboutFiles(_, _, let time): time
+        case .warnAboutFiles(_, _, let time), .requestRequeue(_, _, let time): time
         case .importCheckpoint(let imported): imported.time
         case .adoptCheckpoints(let adoption): adoption.time
         case .continueJob(let request): request.time
@@ -127,6 +131,8 @@ extension JobTable {
                 try change.requestRestore(generation, by: user)
                 change.acceptFiles(forRestoreOf: generation)
             }
+        case .requestRequeue(let job, let user, let time):
+            try change(job, at: time, in: cluster) { (change) throws(Refusal) in try change.requestRequeue(by: user) }
         case .importCheckpoint(let imported): try importCheckpoint(imported, in: cluster)
         case .continueJob(let request): try continueJob(request, in: cluster)
         case .adoptCheckpoints(let adoption): try adopt(adoption, in: cluster)

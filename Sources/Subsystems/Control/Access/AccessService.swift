@@ -53,7 +53,8 @@ struct AccessService: Sendable {
         }
         reply.defaultImage = policy.scripts?.image ?? ""
         reply.runsOnNodes = policy.scripts?.runsOnNodes ?? false
-        reply.restoresScripts = policy.scripts?.restores ?? false
+        // Clients of release 0.6.0 ask for a restore only if this is set.
+        reply.restoresScripts = state.mayUse(.startCounts)
         reply.claims = policy.routeClaims.filter { isShown($0.user) }.map { claim in
             .with { wire in
                 wire.user = claim.user?.rawValue ?? ""
@@ -204,7 +205,6 @@ struct AccessService: Sendable {
         var rules = await replica.state.access.scripts ?? ScriptRules()
         if request.hasImage { rules.image = request.image.isEmpty ? nil : request.image }
         if request.hasRunsOnNodes { rules.runsOnNodes = request.runsOnNodes }
-        if request.hasRestores { rules.restores = request.restores ? true : nil }
         if let image = rules.image, !JobSpecification.ImageSource.isAbsolute(image) {
             throw RPCFailure(
                 .invalid,

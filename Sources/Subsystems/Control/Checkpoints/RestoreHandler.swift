@@ -59,9 +59,11 @@ struct RestoreHandler: Sendable {
         let generation =
             request.fromBeginning
             ? .beginning : request.generation == 0 ? nil : CheckpointGeneration(rawValue: request.generation)
-        _ = try await replica.commit(
-            .checkpoint(.requestRestore(job: record.id, generation: generation, by: call.user, time: requestTime))
-        )
+        let command: CheckpointCommand =
+            request.fromBeginning && request.keepsFiles && record.specification.rollsBackRestarts
+            ? .requestRequeue(job: record.id, by: call.user, time: requestTime)
+            : .requestRestore(job: record.id, generation: generation, by: call.user, time: requestTime)
+        _ = try await replica.commit(.checkpoint(command))
         await deadlines.withdrawGuarantees(of: [record.id])
         if request.noWait { return WireJobRestoreReply() }
         // If a restore is already in progress, it satisfies this request.

@@ -32,7 +32,7 @@ import Replication
         in context: HookContext
     ) {
         // Read-only mounts have no journal, but a node with other files there must pass the job on.
-        let job = plan.specification
+        let job = record.specification
         guard job.comparesFiles || !job.mounts.isEmpty && !job.type.servesRequests, let host = host.fileRollback else {
             return nil
         }
@@ -89,18 +89,24 @@ import Replication
         guard await context.reportDoubt(doubt) else { throw CancellationError() }
     }
 
-    /// Rolls the files back to the start of the attempt, if it has run before.
+    /// Rolls the files back to the start of the attempt, if it has run before and its user does not want them kept.
     func prepareStart() async throws {
-        guard let attempt = plan.trackedAttempt, plan.key.incarnation.rawValue > 1 else { return }
+        guard record.specification.rollsBackRestarts, plan.key.incarnation.rawValue > 1 else { return }
         let owner = await context.newestState.attemptOwner(of: record)
+        // With `onConflict: restart`, its user has asked for a start on the files as they are.
+        let isAccepted = [.continue, .restart].contains(await actionOnFindings())
+        if let blocker = record.specification.trackingBlocker {
+            guard owner.wasInterrupted else { return }
+            let message =
+                "Its earlier run may have left half-written files, which cannot be put back because \(blocker)"
+            return try await proceed(despite: Doubt(.files, message, isAccepted: isAccepted))
+        }
         let rollbacks = try await compare(
             host.writableMounts(of: plan, images: nil),
-            with: .beginning(attempt: attempt, wasInterrupted: owner.wasInterrupted),
+            with: .beginning(attempt: owner.attemptName, wasInterrupted: owner.wasInterrupted),
             at: owner.earliestWrite
         )
         var findings = Self.findings(of: rollbacks)
-        // With `onConflict: restart`, its user has asked for a start on the files as they are.
-        let isAccepted = [.continue, .restart].contains(await actionOnFindings())
         if findings.isEmpty || isAccepted { try await rollBack(rollbacks, to: "its start", &findings) }
         guard !findings.isEmpty else { return }
         try await proceed(despite: findings.doubt(since: "its start", isAccepted: isAccepted))

@@ -3,16 +3,6 @@ import FileJournal
 import JobModel
 
 extension JobRecord {
-    /// Identifies the attempt.
-    ///
-    /// Each retry, iteration and `job restart` begins a new attempt, without rolling files back.
-    var attemptName: String { "\(submitted.rawValue).\(retriesUsed).\(completedIterations)" }
-
-    /// Whether a start from the beginning repeats an attempt that has already run.
-    var wasInterrupted: Bool {
-        firstStarted != nil && (retriesUsed + completedIterations == 0 || lastExit.map(ExitDiagnosis.isLoss) == true)
-    }
-
     /// The time before which the job cannot have written a file.
     ///
     /// The start is recorded slightly after the program begins to run. Files from before the submission, such as a

@@ -41,8 +41,7 @@ extension JobRunner {
             && !record.role.returnsResult
         plan.completedIterations = record.completedIterations
         plan.hasRunBefore = record.firstStarted != nil
-        if record.specification.tracksFiles, !settings.missingFeatures.contains(record.specification.checkpointFeature)
-        {
+        if record.specification.tracksFiles {
             plan.trackedAttempt = await newestState.attemptOwner(of: record).attemptName
         }
         if record.specification.type.isCoscheduled { plan.gangMember = await newestState.containerMember(record) }

@@ -79,11 +79,11 @@ def several_nodes(cluster: Cluster) -> None:
 def job_control(cluster: Cluster) -> None:
     """A job is suspended, requeues itself under its number, and has a new key after a restart."""
     shell = Shell(cluster)
-    job = shell.submit("--export=NONE", f"echo $SLURM_JOB_ID >>starts; {COMMAND_LOOP}")
+    job = shell.submit("--export=NONE", f"echo $SLURM_JOB_ID $SLURM_RESTART_COUNT >>starts; {COMMAND_LOOP}")
     expect_own_view(shell, job)
     shell.expect(f"scontrol suspend {job}; squeue -h -j {job} -o %t; scontrol resume {job}", "S")
     shell("echo 'scontrol requeue $SLURM_JOB_ID; sleep 600' >draft; mv draft order")
-    eventually("the second start", lambda: shell.expect("cat starts", f"{job}\n{job}"))
+    eventually("the second start", lambda: shell.expect("cat starts", f"{job}\n{job} 1"))
     expect("Submitted" in shell(f"godwit cluster events --job {job}"), "the events are not found by number")
     read_key = '{ read -r _; read -r key; echo "$key"; } <"$GODWIT_IDENTITY"'
     old_key = shell.inside(read_key)

@@ -139,7 +139,10 @@ def function_call(cluster: Cluster) -> None:
 
 
 def executor(cluster: Cluster) -> None:
-    """Futures have the results and exceptions of a project's functions and of lambdas, and cancel their jobs."""
+    """Futures have the results and exceptions of a project's functions and of lambdas, and cancel their jobs.
+
+    A call that raises is a failed job, and uses its retries.
+    """
     serve_python_base(cluster)
     laptop = laptop_of(cluster)
     module = "import os\ndef place(n): return n, os.getcwd()\n"
@@ -165,6 +168,15 @@ def executor(cluster: Cluster) -> None:
         assert job.wait(60, check=False)["state"] == "cancelled"
         with godwit.Executor({"image": "python:3.12-slim"}) as executor:
             assert executor.submit(bytes, 5 << 20).result() == bytes(5 << 20)
+        attempt = "import os; n = int(os.environ.get('GODWIT_RESTART_COUNT', 0)); assert n >= failures, f'attempt {n}'"
+        for name, keys, project in [("in-image", {"image": "python:3.12-slim"}, None), ("in-project", {}, ".")]:
+            with godwit.Executor({"name": name, "retries": {"limit": 1}, **keys}, project=project) as executor:
+                futures = [executor.submit(exec, attempt, {"failures": count}) for count in (1, 2)]
+                assert futures[0].result() is None
+                with raises(AssertionError, "attempt 1"):
+                    futures[1].result()
+            ends = sorted((job["state"], job["retries"]) for job in client.jobs(name=name))
+            assert ends == [("completed", 1), ("failed", 1)], ends
         """
     )
 

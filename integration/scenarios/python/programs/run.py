@@ -26,7 +26,6 @@ while [ -s /{times} ]; do sleep 0.3; done
 """
 DIRECTIVES = """#!/bin/bash
 #SBATCH --job-name={name} --output=slurm.out --container-image={image}
-#GODWIT checkpoint.recovery=restore
 #GODWIT checkpoint.interval=6h mounts="[{{source: /usr, target: /usr, readOnly: true}}]"
 """
 numbers = itertools.count(1)
