@@ -55,6 +55,6 @@ let scenarios: [any Scenario.Type] = [
     WebPage.self, WebTabs.self, WebViews.self, WebButtons.self, WebRequests.self, WebSchema.self,
     WebRoles.self, WebWork.self, WebInvitation.self, PythonCommands.self, PythonLibrary.self,
     TESRequests.self, TESPipelines.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self,
-    SlurmCommandFaults.self, SiteScripts.self,
+    SlurmCommandFaults.self, SiteScripts.self, BatchRecovery.self,
     WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, GatewayOnDemand.self, RollingUpgrade.self,
 ]

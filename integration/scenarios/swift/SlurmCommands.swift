@@ -31,3 +31,15 @@ struct SlurmCommandFaults: PythonScenario {
     static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true"]
     static let isLong = true
 }
+
+/// Scripts, tasks and calls that are interrupted while they write.
+struct BatchRecovery: PythonScenario {
+    static let name = "BatchRecovery"
+    static let promise =
+        "a script that loses its container or node, or reaches its time limit, ends with the files of an undisturbed run"
+    static let folder = "engines"
+    static let module = "batch_recovery"
+    static let nodes = ServiceFailures.nodes
+    static let settings = SiteScripts.settings + ["cluster.partitionTimeout=10s"]
+    static let isLong = true
+}

@@ -1,0 +1,202 @@
+"""BatchRecovery: work that Godwit runs again leaves the files of an undisturbed run, or fails."""
+
+import json
+import shutil
+import signal
+from pathlib import Path
+
+from cluster import NOBODY, Cluster, is_running, restorable_unix_user
+from engines.engine import await_voters
+from engines.slurm_commands import Shell
+from expectations import eventually, expect, expect_equal, note
+from programs.job import Job, send
+
+ROWS = "for i in $(seq 60); do echo $i >>rows$SLURM_ARRAY_TASK_ID; sleep 0.25; done"
+ALL_ROWS = [str(number) for number in range(1, 61)]
+SIMULATION = """
+set.seed(1)
+dir.create("draws")
+state <- 0
+for (step in 1:300) {
+    draws <- rnorm(1000, mean = state)
+    state <- mean(draws)
+    cat(step, format(state, digits = 15), "\\n", file = "trace.txt", append = TRUE)
+    saveRDS(draws, "latest.rds")
+    if (step %% 20 == 0) write.csv(draws, sprintf("draws/%03d.csv", step))
+    cat("step", step, "\\n")
+    Sys.sleep(as.numeric(Sys.getenv("PAUSE")))
+}
+writeLines(format(state, digits = 15), "result.txt")
+"""
+
+
+class Work(Job):
+    """One of Ada's jobs, or a task of it."""
+
+    def __init__(self, shell: Shell, name: str) -> None:
+        self.shell, self.cluster, self.name, self.members = shell, shell.cluster, name, [name]
+        self.ids = [eventually(f"job {name}", self.summary)["id"]]
+
+    def summary(self) -> dict:
+        return self.cluster.ask("job", "show", self.name, user="ada")["job"]
+
+    def await_lines(self, file: str, count: int) -> None:
+        eventually(f"{count} lines in {file}", lambda: len(lines(self.shell.folder / file)) >= count, 120, 0.05)
+
+    def kill(self) -> None:
+        send(signal.SIGKILL, [self.container().process])
+
+    def lose_node(self) -> None:
+        """As in a power cut, so that the journal of its files ends abruptly."""
+        container, trackers = self.container(), self.trackers()
+        self.cluster.nodes[container.node].kill()
+        send(signal.SIGSTOP, trackers)
+        container.signal_all(signal.SIGSTOP)
+        send(signal.SIGKILL, [container.process, *trackers])
+        eventually("the end of the container", lambda: not is_running(container.process), pause=0.01)
+
+    def expect_end(self, state: str) -> None:
+        eventually(f"the end of job {self.name}", lambda: self.summary().get("endedUnixSeconds"), 300, 1)
+        found = self.shell(f"sacct -nXP -o state -j {self.name}")
+        expect(found == state, f"{found}, not {state}: {self.shell(f'godwit job explain {self.name}')}")
+
+
+def lines(file: Path) -> list[str]:
+    return file.read_text().splitlines() if file.exists() else []
+
+
+def submit(shell: Shell, options: str, commands: str) -> str:
+    """Submits a script that can be checkpointed also where agents lack the capability for other Unix users."""
+    portable = "" if restorable_unix_user() == NOBODY else "#GODWIT checkpoint.portable=true\n"
+    (shell.folder / "job.sh").write_text(f"#!/bin/bash\n{portable}{commands}\n")
+    shell.cluster.jobs.append(shell(f"sbatch --parsable {options} job.sh"))
+    return shell.cluster.jobs[-1]
+
+
+def interrupted(cluster: Cluster, options: str = "", fault: str = "kill") -> Work:
+    shell = Shell(cluster)
+    job = Work(shell, shell.submit(f"-o out {options}", f"echo restarts $SLURM_RESTART_COUNT; {ROWS}"))
+    job.await_lines("rows", 20)
+    job.kill() if fault == "kill" else job.lose_node()
+    return job
+
+
+def killed_container(cluster: Cluster) -> None:
+    """A script starts again without the rows of its first run, also if it cannot have checkpoints."""
+    for options in ("", "--network=host"):
+        job = interrupted(cluster, options)
+        job.expect_end("COMPLETED")
+        expect_equal("the rows", lines(job.shell.folder / "rows"), ALL_ROWS)
+        expect_equal("the output", lines(job.shell.folder / "out"), ["restarts 1"])
+
+
+def lost_node(cluster: Cluster) -> None:
+    """The same on another node."""
+    await_voters(cluster)
+    job = interrupted(cluster, fault="lose the node")
+    job.expect_end("COMPLETED")
+    expect_equal("the rows", lines(job.shell.folder / "rows"), ALL_ROWS)
+
+
+def requeue(cluster: Cluster) -> None:
+    """A script that asks to be requeued finds its files."""
+    job = interrupted(cluster, "--requeue")
+    job.expect_end("COMPLETED")
+    rows = lines(job.shell.folder / "rows")
+    expect_equal("the rows", rows[:20] + rows[-60:], ALL_ROWS[:20] + ALL_ROWS)
+    expect(len(rows) >= 80, f"{len(rows)} rows")
+
+
+def no_journal(cluster: Cluster) -> None:
+    """A script or a task whose files cannot be put back fails, and its files stay as they are."""
+    await_voters(cluster)
+    shell = Shell(cluster)
+    shell("touch .godwit-no-rollback")
+    job = Work(shell, shell.submit("", ROWS))
+    job.await_lines("rows", 5)
+    job.lose_node()
+    job.expect_end("NODE_FAIL")
+    cluster.reset()
+    expect_equal("the first row's count", lines(shell.folder / "rows").count("1"), 1)
+
+    shell = Shell(cluster)
+    keys = {"name": "reused", "array": {"indices": "1-1", "reuse": True}, "command": ["sh", "-c", ROWS]}
+    (shell.folder / "job.json").write_text(json.dumps(keys | in_folder(shell)))
+    shell("godwit job submit job.json")
+    cluster.jobs.append("reused")
+    eventually("five rows", lambda: len(lines(shell.folder / "rows")) >= 5)
+    for file in cluster.folder.glob("north*/state/containers/*/init"):
+        send(signal.SIGKILL, map(int, file.read_text().split()[1:2]))
+    eventually("the doubt", lambda: "in doubt" in shell("godwit job show 'reused[1]'"))
+    expect_equal("the first row's count", lines(shell.folder / "rows").count("1"), 1)
+
+
+def in_folder(shell: Shell) -> dict:
+    folder = str(shell.folder)
+    return {"image": {"rootfs": "/"}, "mounts": [{"source": folder, "target": folder}], "workingDirectory": folder}
+
+
+def function_retries(cluster: Cluster) -> None:
+    """A call's default retries undo what the failed run wrote; retries that the user sets do not."""
+    command = ["sh", "-c", 'echo row >>rows; [ -n "$GODWIT_RESTART_COUNT" ]']
+    for name, keys, count in [("default", {}, 1), ("asked", {"retries": {"limit": 1}}, 2)]:
+        shell = Shell(cluster)
+        (shell.folder / "f.json").write_text(json.dumps({"function": name, "command": command} | keys | in_folder(shell)))
+        shell(f"godwit function apply f.json; godwit function call {name} f.json")
+        expect_equal(f"the rows of {name}", len(lines(shell.folder / "rows")), count)
+
+
+def steps_and_arrays(cluster: Cluster) -> None:
+    """A step of `srun` and a task continue from their checkpoints, and their output has each line once."""
+    for options, commands, task in [("-o out", "srun bash rows.sh", ""), ("-o out -a 1-2", "bash rows.sh", "1")]:
+        shell = Shell(cluster)
+        (shell.folder / "rows.sh").write_text(ROWS.replace("sleep", "echo $i; sleep"))
+        number = submit(shell, options.replace("out -a", "out%a -a"), commands)
+        job = Work(shell, f"{number}_{task}" if task else number)
+        job.await_lines(f"rows{task}", 5)
+        shell(f"godwit job checkpoint {job.name}")
+        job.await_lines(f"rows{task}", len(lines(shell.folder / f"rows{task}")) + 4)
+        job.kill()
+        job.expect_end("COMPLETED")
+        expect("Restored from checkpoint" in shell(f"godwit job explain {job.name}"), "it was not restored")
+        for file in (f"rows{task}", f"out{task}"):
+            expect_equal(file, lines(shell.folder / file), ALL_ROWS)
+        if task:
+            Work(shell, f"{number}_2").expect_end("COMPLETED")
+            expect_equal("the other task's rows", lines(shell.folder / "rows2"), ALL_ROWS)
+
+
+def r_script(cluster: Cluster) -> None:
+    """An R script loses its node, reaches its time limit, is continued, and has the files of an undisturbed run."""
+    if not shutil.which("Rscript"):
+        note("not tried: R is missing; the stage `programs` installs it")
+        return
+
+    def start(options: str) -> Work:
+        shell = Shell(cluster)
+        (shell.folder / "simulate.R").write_text(SIMULATION)
+        return Work(shell, submit(shell, f"-o out {options}", "Rscript simulate.R"))
+
+    def files(job: Work) -> dict[str, bytes]:
+        folder = job.shell.folder
+        return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+    await_voters(cluster)
+    undisturbed = start("--export=ALL,PAUSE=0")
+    undisturbed.expect_end("COMPLETED")
+    job = start("--export=ALL,PAUSE=0.5 --time=2")
+    eventually("an automatic checkpoint", lambda: "Checkpoint 1" in job.shell(f"godwit job explain {job.name}"), 120, 2)
+    job.await_lines("trace.txt", len(lines(job.shell.folder / "trace.txt")) + 25)
+    job.lose_node()
+    job.expect_end("TIMEOUT")
+    printed = job.shell(f"godwit job restart {job.name} --from-checkpoint --time-limit 1h --output json")
+    continued = Work(job.shell, json.loads(printed)["job"]["id"])
+    cluster.jobs.append(continued.name)
+    continued.name = str(continued.summary()["number"])
+    continued.expect_end("COMPLETED")
+    wanted, found = files(undisturbed), files(continued)
+    differing = sorted(name for name in wanted.keys() | found.keys() if wanted.get(name) != found.get(name))
+    expect_equal("the files that differ", differing, [])
+
+
+CHECKS = [killed_container, requeue, no_journal, function_retries, steps_and_arrays, lost_node, r_script]
