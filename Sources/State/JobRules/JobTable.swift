@@ -193,7 +193,9 @@ extension JobTable {
         let id = change.record.id
         let old = records[id]
         account(for: &change, after: old, into: &acceptance)
-        if change.record.state == .completed, old?.state != .completed, change.has(.workEstimates) {
+        // The run time of a continued job lacks its earlier part.
+        let isWholeRun = !change.has(.keptCheckpoints) || change.record.readmitted == nil
+        if change.record.state == .completed, old?.state != .completed, change.has(.workEstimates), isWholeRun {
             runHistory.add(change.record)
         }
         if let old, change.has(.stableAddresses) { freedAddresses.add(heldBy: old, butNotBy: change.record) }

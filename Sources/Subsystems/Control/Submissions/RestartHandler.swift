@@ -83,6 +83,8 @@ struct RestartHandler: Sendable {
         if namedJob.keepsCheckpoint, namedJob.isContinuable, !namedJob.role.isTask {
             message += " It starts from the beginning. To use its checkpoint instead, cancel it and run "
             message += "`\(namedJob.continueCommand)`."
+        } else if await replica.state.count(of: .keptChildren(of: record.id)) > 0 {
+            message += " Jobs with a checkpoint start from the beginning too; only --from-checkpoint continues them."
         }
         return .with {
             $0.id = result?.id.rawValue ?? ""
