@@ -39,7 +39,7 @@ Slow stages:
   thread         the tests of what works with C's memory, under the thread sanitizer
   address        the same under the address sanitizer
   long           every scenario, the long ones too, with the shipped programs
-  upgrades       the scenarios that upgrade, from each older release
+  upgrades       the data that each release before the last has stored opens
   acts           the quickstart's acts `sites`, `elastic`, `service` and `function`, and `--web`
   machines       the package on Debian 12 and 13 under QEMU: systemd, cgroup v2, reboots, Docker, ufw
 TEXT
@@ -415,7 +415,7 @@ upgrades() {
     mapfile -t packages < <(released | head -n -1)
     ((${#packages[@]})) || echo 'not tried: an upgrade from a release before the last (GODWIT_RELEASED)'
     for package in "${packages[@]}"; do
-        scenarios_of .build/release "$package" --at-once 4 RollingUpgrade SecretsAreSealed SecondSite ManyJobs
+        scenarios_of .build/release "$package" --at-once 4 StoppedUpgrade SecretsAreSealed
     done
 }
 

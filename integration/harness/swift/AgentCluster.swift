@@ -77,6 +77,14 @@ struct AgentCluster: Sendable {
         }
     }
 
+    /// Starts the agents of a stopped cluster together, because none is ready without a quorum.
+    func startAgain() async throws {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for agent in agents { group.addTask { try await agent.start(within: .seconds(60)) } }
+            try await group.waitForAll()
+        }
+    }
+
     /// Which of them an agent is, from 1, as ``ScenarioNetwork`` counts.
     func number(_ agent: AgentProcess) -> Int { (agents.firstIndex { $0 === agent } ?? 0) + 1 }
 

@@ -57,4 +57,5 @@ let scenarios: [any Scenario.Type] = [
     TESRequests.self, TESPipelines.self, TESEngines.self, SlurmEngines.self, SlurmCommands.self,
     SlurmCommandFaults.self, SiteScripts.self, BatchRecovery.self,
     WithoutRoot.self, FilesInAndOut.self, MachinesComeAndGo.self, GatewayOnDemand.self, RollingUpgrade.self,
+    StoppedUpgrade.self,
 ]

@@ -34,9 +34,7 @@ struct RollingUpgrade: Scenario {
             cluster: cluster,
             work: work,
             old: old,
-            changesForm: release != productVersion,
-            isFirstRelease: release == "0.1.0",
-            hasTokens: !["0.1.0", "0.4.0"].contains(release)
+            changesForm: release != productVersion
         )
         do {
             try await story.tell()
@@ -47,24 +45,34 @@ struct RollingUpgrade: Scenario {
     }
 }
 
-/// When agents of an earlier release were stopped: 0.1.0 forgets the end of a job that it could not report by then.
-private final class OldStops: Sendable {
-    private let moments = Mutex<[Int64]>([])
+/// A cluster of a release before the last is stopped, and starts again with this one.
+struct StoppedUpgrade: Scenario {
+    static let name = "StoppedUpgrade"
+    static let setup = ClusterSetup(isUpgrade: true)
+    static let promise = "what three agents of any release have stored opens whole, and a suspended job continues"
+    static let isLong = true
 
-    func add() { moments.withLock { $0.append(BootClock.nanoseconds()) } }
-
-    /// Whether a life ended within the five seconds before one of them.
-    func mayHaveLost(_ life: WitnessLife) -> Bool {
-        moments.withLock { moments in moments.contains { (0...5_000_000_000).contains($0 - life.last) } }
+    func run(_ run: ScenarioRun) async throws {
+        if run.options.programsBefore == nil {
+            say("not tried: the data of an earlier release (--before); StoppedUpgrade only restarts this build\n")
+        }
+        let network = try await ScenarioNetwork.make(count: 3)
+        let cluster = try await AgentCluster(run, count: 3, partitionTimeout: .seconds(120), network: network)
+        let work = try await Workload(run, cluster, pinsJobs: true)
+        let old = run.options.programsBefore ?? run.programs
+        do {
+            try await UpgradeStory(run: run, cluster: cluster, work: work, old: old, changesForm: false).tellStopped()
+        } catch {
+            cluster.showLogs()
+            throw error
+        }
     }
 }
 
 /// The chapters of ``RollingUpgrade``, in order.
 private struct UpgradeStory {
-    /// What 0.1.0 does not know of `godwit job restore`.
-    static let newOption = "--from-beginning"
     /// What no earlier release knows of a job file.
-    static let newKey = "checkpoint: {recovery: restore, onConflict: restart}"
+    private var newKey: String { "stageOut: [{from: /none, to: \(run.folder)/none, optional: true}]" }
 
     let run: ScenarioRun
     let cluster: AgentCluster
@@ -73,12 +81,7 @@ private struct UpgradeStory {
     let old: String
     /// Whether they know only an older version of the state.
     let changesForm: Bool
-    /// Whether they are 0.1.0, which has no signed requests and fewer commands.
-    let isFirstRelease: Bool
-    /// Whether they have tokens, privacy and services, which came with 0.5.0.
-    let hasTokens: Bool
     let began = ContinuousClock.now
-    let oldStops = OldStops()
 
     private var new: String { run.programs }
 
@@ -91,7 +94,7 @@ private struct UpgradeStory {
         try await expectAllPresent()
         try await work.submitLasting(3) { $0.count == 3 }
         let count = try await leaveVeteran()
-        let token = hasTokens ? try await ReadToken(of: "bo", .submit, in: cluster) : nil
+        let token = try await ReadToken(of: "bo", .submit, in: cluster)
         try await tryCommands("old", n2, n3)
         chapter("three old agents have jobs, copies of a checkpoint and moves behind them")
         if changesForm { try await upgradeAlone() }
@@ -103,7 +106,7 @@ private struct UpgradeStory {
         try await replace(n2, by: new)
         try await replaceLeader(n3)
         try await expectNewRefused(naming: n3, asking: n2)
-        try await token?.check(shows: false, job: "veteran", asking: n2)
+        try await token.check(shows: false, job: "veteran", asking: n2)
         try await tryCommands("two", n3, n2)
         chapter("two of three voters are new, and one of them has led")
 
@@ -113,7 +116,7 @@ private struct UpgradeStory {
         chapter("both are old again, with all that they stored meanwhile")
 
         try await replace(n3, by: new)
-        try await token?.check(shows: false, job: "veteran", asking: n3)
+        try await token.check(shows: false, job: "veteran", asking: n3)
         if changesForm { _ = try await refusalOfNewKey(asking: n3) }
         try await tryCommands("one", n1, n3)
         try await replace(n2, by: new)
@@ -122,8 +125,7 @@ private struct UpgradeStory {
         try await expectNewRefused(naming: n1, asking: n3)
         try await replace(n1, by: new)
         try await tryCommands("new", n3, n1)
-        try await token?.check(shows: false, job: "veteran", asking: n1)
-        if isFirstRelease { try await closeGates() }
+        try await token.check(shows: false, job: "veteran", asking: n1)
         try await resumeVeteran(after: count)
         try await work.finish()
         chapter("all agents are new; \(await work.summary(since: began))")
@@ -132,11 +134,27 @@ private struct UpgradeStory {
         try await cluster.expectEqualViews(within: .seconds(60))
         try await work.expectNoneRanTwiceAtOnce()
         for job in await work.acknowledged {
-            for life in try work.record(of: job.name).lives.dropLast() {
-                try expect(oldStops.mayHaveLost(life), "\(job.name) began anew, though no node was away")
-            }
+            try expect(
+                try work.record(of: job.name).lives.count <= 1,
+                "\(job.name) began anew, though no node was away"
+            )
         }
-        if !isFirstRelease { try await expectRecords() }
+        try await expectRecords()
+        try await cluster.stop()
+    }
+
+    /// Old and new programs never run at the same time.
+    func tellStopped() async throws {
+        for agent in cluster.agents { await agent.use(programs: old) }
+        try await cluster.start()
+        try await expectAllPresent()
+        let count = try await leaveVeteran()
+        try await cluster.stop()
+        for agent in cluster.agents { await agent.use(programs: new, settings: [AgentCluster.votesSoon]) }
+        try await cluster.startAgain()
+        try await expectAllPresent()
+        try await resumeVeteran(after: count)
+        try await cluster.expectEqualViews(within: .seconds(60))
         try await cluster.stop()
     }
 
@@ -164,7 +182,6 @@ private struct UpgradeStory {
         func processes() throws -> Set<Int32> { Set(try lasting.flatMap { try agent.processes(of: $0.id) }) }
         let before = try processes()
         try await agent.end(SIGTERM)
-        if await agent.programs != new, isFirstRelease { oldStops.add() }
         await agent.use(programs: programs, settings: programs == new ? [AgentCluster.votesSoon] : [])
         try await agent.start(within: .seconds(60))
         try await expectAllPresent()
@@ -214,26 +231,20 @@ private struct UpgradeStory {
 
     private func expectNewRefused(naming older: AgentProcess, asking agent: AgentProcess) async throws {
         guard changesForm else { return }
-        if !hasTokens { try await expectServiceRefused(naming: older, asking: agent) }
         let before = try await cluster.agreedLeader(of: cluster.agents)
-        var refusals = [try await refusalOfNewKey(asking: agent)]
-        if isFirstRelease {
-            refusals.append(try await refusal(of: "job restore veteran \(Self.newOption)", asking: agent))
-        }
+        let text = try await refusalOfNewKey(asking: agent)
         // An old leader refuses in words of its own.
         guard before.agent !== older, try await cluster.agreedLeader(of: cluster.agents).term == before.term else {
             return
         }
-        for text in refusals {
-            try expect(text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(text)")
-        }
+        try expect(text.contains("upgrade node \(older.name)"), "\(older.name) is not named: \(text)")
     }
 
     /// An older node would overlook a job key of the newest format.
     private func refusalOfNewKey(asking agent: AgentProcess) async throws -> String {
         let path = run.folder + "/early.yaml"
         let image = "image: {rootfsArchive: \(try await run.makeRoot())}"
-        try FileSystem.replace(path, with: "{name: early, \(image), command: [/counter], \(Self.newKey)}")
+        try FileSystem.replace(path, with: "{name: early, \(image), command: [/counter], \(newKey)}")
         return try await refusal(of: "job submit \(path)", asking: agent)
     }
 
@@ -244,45 +255,6 @@ private struct UpgradeStory {
         return answer.text
     }
 
-    /// An older node could not read a service in the log.
-    private func expectServiceRefused(naming older: AgentProcess, asking agent: AgentProcess) async throws {
-        let path = run.folder + "/service.yaml"
-        try FileSystem.replace(path, with: "{service: early, image: {rootfs: /}, command: [/bin/true]}")
-        let answer = try await cluster.godwitInTime("service apply \(path)", asking: agent)
-        try expect(
-            answer.status != 0 && answer.text.lowercased().contains("upgrade node \(older.name)"),
-            "`service apply` beside the old \(older.name): \(answer.text)"
-        )
-    }
-
-    /// An upgraded cluster takes an old command line's acts on an agent's word, until one command ends that.
-    private func closeGates() async throws {
-        let before = try await cluster.agreedLeader(of: cluster.agents)
-        let (leader, other) = (before.agent, cluster.others(than: before.agent)[0])
-        try await cluster.expectStatus("godwit access enforce", asking: other)
-        try await cluster.admin.done("ca revoke user/open", of: old, asking: other)
-        let told = try await cluster.admin.done("cluster events --user administrator", asking: leader)
-        try await cluster.admin.done("access close", asking: other)
-        let passed = try await cluster.admin.godwitInTime("ca revoke user/closed", of: old, asking: other)
-        let direct = try await cluster.admin.godwitInTime("ca revoke user/closed", of: old, asking: leader)
-        try expectInTime(try await cluster.agreedLeader(of: cluster.agents).term == before.term, "the leader changed")
-        let line = told.split(separator: " audit ").first { $0.contains("user/open") }
-        try expect(line?.contains("as claimed by \(other.name)") == true, "the old act is told as: \(line ?? "")")
-        try expect(
-            passed.status != 0 && passed.text.contains("godwit access relax signed-requests"),
-            "an unsigned act through \(other.name): \(passed.text)"
-        )
-        try expect(direct.status == 0, "an unsigned act at the leader: \(direct.text)")
-        try await cluster.admin.done("access open unsigned-acts", asking: other)
-        try await cluster.admin.done("ca revoke user/again", of: old, asking: other)
-        try await cluster.admin.done("access close", asking: other)
-        for line in ["status", "job list", "job show veteran", "job logs veteran"] {
-            try await cluster.done(line, of: old, asking: other)
-        }
-        try await CommandTour(work, programs: new, asking: other).make("closed", from: other, to: leader)
-        chapter("the cluster is closed: the old command line looks anywhere and acts at the leader")
-    }
-
     private func resumeVeteran(after count: Int) async throws {
         let tour = CommandTour(work, programs: new, asking: cluster.agents[2])
         try await tour.done("checkpoint verify veteran")
@@ -291,7 +263,7 @@ private struct UpgradeStory {
         try expect(!counted.dropFirst().contains(0), "the veteran began anew: \(counted)")
         let kinds = try await tour.agent.ask { try await $0.decisions("veteran") }.map(\.kind)
         try expect(kinds.contains("migrated") && !kinds.contains("restarted"), "the veteran's story is \(kinds)")
-        try await tour.done("job restore veteran \(Self.newOption)")
+        try await tour.done("job restore veteran --from-beginning")
         try await tour.done("job cancel veteran --grace 100ms")
     }
 
@@ -313,7 +285,7 @@ private struct UpgradeStory {
         }
         let plain = #"command: [/counter, "0"]"#
         _ = try await live(as: old, "a", plain)
-        let upgraded = try await live(as: new, "b", #"command: [/counter], arguments: ["0"], \#(Self.newKey)"#)
+        let upgraded = try await live(as: new, "b", #"command: [/counter], arguments: ["0"], \#(newKey)"#)
         try expect(upgraded == ["a", "b"], "the upgraded agent knows \(upgraded)")
         let names = try FileSystem.list(agent.stateFolder)
         guard let copy = names.first(where: { $0.hasPrefix("state.before-version-") }) else {

@@ -77,19 +77,15 @@ struct SecretsAreSealed: Scenario {
         await agent.use(programs: programs, settings: agent.name == "n2" ? ["cluster.voter=never"] : [])
     }
 
-    /// Upgrades one agent after the other; returns the checkpoint keys that stood in their logs.
+    /// Upgrades the stopped cluster; returns the checkpoint keys that stood in their logs.
     private func upgrade(_ cluster: AgentCluster) async throws -> [String] {
         let keys = try await search(["-ohP", #""number":\d+,"secret":"\K[0-9a-f]{64}"#], in: cluster.agents[2])
         let files = try await search(["-lF", Self.value], in: cluster.agents[2])
         try expect(keys.isEmpty == files.isEmpty, "the search finds \(keys.count) keys, and the value in \(files)")
         cluster.run.note("before the upgrade the value is in \(files)")
-        for agent in cluster.agents.reversed() {
-            try await agent.end(SIGTERM)
-            await install(cluster.run.programs, on: agent)
-            try await agent.start(within: .seconds(60))
-            // The job's node is still old then.
-            if agent === cluster.agents[2] { try await expectShown(cluster, asking: agent) }
-        }
+        try await cluster.stop()
+        for agent in cluster.agents { await install(cluster.run.programs, on: agent) }
+        try await cluster.startAgain()
         for agent in cluster.agents where !keys.isEmpty {
             _ = try await cluster.run.eventually("the erasure on \(agent.name)", within: .seconds(60)) {
                 try agent.logLines().contains { $0.contains(" secrets.erased") } ? true : nil

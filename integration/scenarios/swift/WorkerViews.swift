@@ -18,7 +18,7 @@ struct WorkerViews: PythonScenario {
 /// Begins with the programs of `--before`; the checks replace them.
 struct ViewsAcrossUpgrade: PythonScenario {
     static let name = "ViewsAcrossUpgrade"
-    static let promise = "an upgrade under load loses no job, and a worker drops its log only when the upgrade is final"
+    static let promise = "an upgrade under load loses no job, and the last release's client works through a worker"
     static let setup = ImagesAcrossUpgrade.setup
     static let folder = "scale"
     static let module = "upgrade"

@@ -1,28 +1,10 @@
 """The checks of ImagesAcrossUpgrade, whose agents begin as the last release."""
 
-import json
-
 from cluster import Cluster
 from expectations import expect_equal
 from images.jobs import Job, Resident, restart
 from images.pulls import WHITEOUTS
 from images.registry import digest, noise, registry_of
-
-
-def compose_file(cluster: Cluster) -> None:
-    """A leader from before stacks still takes a Compose file, as single services under their short names."""
-    is_old = cluster.ask("status")["agentVersion"].startswith("0.5.")
-    image = registry_of(cluster).push("composed")
-    service = {"image": image, "command": ["sleep", "999"], "container_name": "alias", "deploy": {"replicas": 0}}
-    cluster.admin("network", "enable")
-    file = json.dumps({"name": "shop", "services": {"db": service, "web": service | {"container_name": "front"}}})
-    cluster.godwit("service", "apply", "-", text=file)
-    names = ("db", "web") if is_old else ("shop-db", "shop-web")
-    for name in names:
-        expect_equal("the service", cluster.ask("service", "show", name)["service"]["name"], name)
-    for name in names if is_old else ["shop"]:
-        cluster.godwit("service", "remove", name)
-    cluster.admin("network", "disable")
 
 
 def upgrade(cluster: Cluster) -> None:
@@ -63,4 +45,4 @@ def upgrade(cluster: Cluster) -> None:
     expect_equal("downloads by the two nodes", registry.requests[digest(large)], 2)
 
 
-CHECKS = [compose_file, upgrade]
+CHECKS = [upgrade]

@@ -48,30 +48,25 @@ def owned_node_first(cluster: Cluster) -> None:
 
 
 def upgrade(cluster: Cluster) -> None:
-    """A worker keeps its log until the last voter is upgraded, and then erases it; every job runs once."""
+    """A worker is upgraded before the voters, and never gets another node's job; every job runs once."""
     note(f"upgrading from {released_programs(cluster)}")
     workers.await_voters(cluster)
     node = workers.add_worker(cluster, "w1")
-    began_with_log = workers.has_log(node)
     lasting = Job(cluster, USER, "lasting", constraints={"node": node.name})
     token = lasting.answer()["token"]
     early = Job(cluster, USER, "early", "/tenant", "print", 1, constraints={"node": node.name})
     early.command("wait")
     printed = early.command("logs")
     Job(cluster, "ada", "elsewhere", constraints={"node": "north3"}, labels={"mark": "foreign-label"})
-    if began_with_log:
-        eventually("the foreign job in its log", lambda: workers.files_with(node, "foreign-label"))
 
     is_over = threading.Event()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         load = pool.submit(submit_until, cluster, is_over)
         try:
             for name in [node.name, *workers.VOTERS]:
-                expect_equal(f"whether it has a log before {name} is upgraded", workers.has_log(node), began_with_log)
                 cluster.nodes[name].use(cluster.programs)
                 workers.restart(cluster.nodes[name])
                 Job(cluster, USER, f"after-{name}", "/tenant", "print", 1, constraints={"node": "w1"}).command("wait")
-            eventually("the end of its log", lambda: not workers.has_log(node), 180, 1)
         finally:
             is_over.set()
     jobs = load.result()
@@ -82,11 +77,11 @@ def upgrade(cluster: Cluster) -> None:
         expect_equal(f"the log of {job}", cluster.godwit("job", "logs", job), printed)
     expect_equal("the memory of the lasting job", lasting.answer()["token"], token)
     expect_equal("the Raft group", workers.replicas(cluster), workers.VOTERS)
-    eventually("the erasure", lambda: expect_equal("files", workers.files_with(node, "foreign-label"), []) or True)
+    expect_equal("files with the foreign job", workers.files_with(node, "foreign-label"), [])
 
 
 def released_client(cluster: Cluster) -> None:
-    """The last release's `godwit` works through a worker; the upgrade has given it the label that it may need."""
+    """The last release's `godwit` works through a worker."""
     node = cluster.nodes["w1"]
     expect(not workers.has_log(node), "the worker has a Raft log")
 
@@ -119,14 +114,7 @@ def released_client(cluster: Cluster) -> None:
 
     cluster.admin("access", "voters", *workers.VOTERS)
     expect_answers(always)
-    remedy = "node label w1 reads-all-jobs=yes"
-    if "0.5." in through("--version"):
-        expect_answers(unsigned)
-        cluster.admin("node", "label", "w1", "reads-all-jobs-")
-        for line in unsigned:
-            refusal = " ".join(attempt(line).stderr.split())
-            expect(remedy in refusal, f"`{line}` is not refused with the remedy: {refusal}")
-    cluster.admin(*remedy.split())
+    cluster.admin("node", "label", "w1", "reads-all-jobs=yes")
     expect_answers(unsigned)
 
 
