@@ -75,6 +75,7 @@ extension SimulatedContainerHost {
     func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
+        hasFinished: Bool,
         under securityContext: SecurityContext?
     ) async -> OutputReport {
         OutputReport()

@@ -20,7 +20,7 @@ struct JobFilesTests {
         ],
         "secrets": ["word", ["name": "db", "env": "PGPASSWORD"], ["name": "key", "to": "/key"]],
         "output": [
-            "to": "s3://bucket/out/", "paths": ["/work", ["path": "/r/*.csv", "required": true]], "login": "s3",
+            "to": "s3://bucket/out/", "paths": ["/work", ["path": "/r/*.csv", "optional": true]], "login": "s3",
         ],
     ]
 
@@ -34,7 +34,8 @@ struct JobFilesTests {
         #expect(job.files.secrets?.map(\.target) == ["/run/secrets/word", nil, "/key"])
         #expect(job.files.inputs?.first?.source == .upload(path: "/home/ada/tool"))
         #expect(job.files.output?.destination.appending("3").description == "s3://bucket/out/3")
-        #expect(job.files.output?.paths == ["/work", "/r/*.csv"] && job.files.output?.requiredPaths == ["/r/*.csv"])
+        #expect(job.files.output?.paths == ["/work", "/r/*.csv"])
+        #expect(job.files.output?.requiredPaths == ["/work"])
         #expect(try parse(job.document) == job)
         let plain: Sketch = ["name": "a", "image": "/i", "pull": "newer", "files": .list([])]
         #expect(try !parse(plain.node).hasFiles, "an older agent can run it")
@@ -58,6 +59,7 @@ struct JobFilesTests {
             ("output", ["to": "out", "paths": ["/a/x", "/b/x"]], "two paths would be stored"),
             ("output", ["to": "out", "paths": ["/a", "/a/b"]], "leave it out"),
             ("output", ["to": "out", "paths": [["required": true]]], "name the path"),
+            ("output", ["to": "out", "paths": [["path": "/a", "required": true, "optional": true]]], "contradicts"),
             ("output", "https://example.org", "write a folder"), ("pull", "sometimes", "missing"),
         ]
         for (key, value, words) in cases {

@@ -125,6 +125,8 @@ struct JobKeyTests {
         ["name": "a", "image": "/i", "output": ["to": "/o", "prefix": "/w", "paths": ["/w/a/x", "/w/b/x"]]],
         ["name": "a", "image": "/i", "datasets": [["name": "ada~code@2", "to": "/work", "copy": true]]],
         ["name": "a", "image": "/i", "output": ["dataset": "model", "always": true]],
+        ["name": "a", "image": "/i", "output": ["to": "/o", "paths": ["/a", ["path": "/b", "required": false]]]],
+        ["name": "a", "image": "/i", "stageOut": [["from": "/a", "to": "/b", "optional": true]]],
         ["name": "a", "image": "/i", "files": [["from": "/src", "to": "/src", "exclude": [".git", "*.log"]]]],
     ]
 

@@ -69,10 +69,31 @@ struct DatasetTests {
         apply(.job(.started(job: id, incarnation: try flow[name].incarnation, time: Self.time)))
     }
 
-    private func output(of name: String) throws -> Command {
+    @Test mutating func anIncompleteVersionIsReadOnlyByItsNumber() throws {
+        apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 12 })))
+        submit(try job("fit", writes: true))
+        try start("fit")
+        apply(try output(of: "fit", isIncomplete: true))
+        let name = DatasetID(rawValue: "fit")
+        let first = try #require(state.datasets[name])
+        #expect(throws: Refusal.self) { try first.usableVersion(nil) }
+        #expect(try first.usableVersion(1).isIncomplete == true)
+        apply(try output(of: "fit"))
+        apply(try output(of: "fit", isIncomplete: true))
+        #expect(state.datasets[name]?.versions.count == 3)
+        #expect(state.datasets[name]?.newestUsable?.id.number == 2)
+    }
+
+    private func output(of name: String, isIncomplete: Bool? = nil) throws -> Command {
         let job = try flow[name]
         return .dataset(
-            .addDatasetOutput(Self.version("a").content, job: job.id, incarnation: job.incarnation, time: Self.time)
+            .addDatasetOutput(
+                Self.version("a").content,
+                job: job.id,
+                incarnation: job.incarnation,
+                time: Self.time,
+                isIncomplete: isIncomplete
+            )
         )
     }
 

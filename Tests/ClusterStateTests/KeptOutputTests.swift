@@ -36,6 +36,15 @@ struct KeptOutputTests {
         #expect(bench.job.outputWarning == "No /r." && bench.job.message.hasSuffix(" Warning: No /r."))
     }
 
+    @Test(arguments: [Int32(0), 1])
+    func onlyAFailureNamesTheCommandForItsKeptFiles(code: Int32) {
+        var bench = Bench.running { $0.retries.limit = 0 }
+        bench.apply(.flow(.keepFiles(job: Bench.id(1), time: Bench.at(9))))
+        bench.exited(.exited(code: code), at: 10)
+        #expect(bench.job.message.contains("`godwit job fetch \(Bench.id(1)) --path PATH`") == (code == 1))
+        #expect(bench.refusal(.flow(.keepFiles(job: Bench.id(1), time: Bench.at(11)))) != nil)
+    }
+
     @Test func aRetryClearsAnOutputWarning() {
         var bench = Bench.running { $0.retries.limit = 1 }
         warn(&bench, "No /r.")

@@ -61,8 +61,11 @@ struct BareHost: ContainerHost {
     func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
+        hasFinished: Bool,
         under securityContext: SecurityContext?
-    ) async -> OutputReport { await base.storeOutput(of: key, for: job, under: securityContext) }
+    ) async -> OutputReport {
+        await base.storeOutput(of: key, for: job, hasFinished: hasFinished, under: securityContext)
+    }
     func remove(_ key: ContainerKey) async throws { try await base.remove(key) }
     func deleteJobData(_ job: JobID) async throws { try await base.deleteJobData(job) }
     func jobsWithImages() -> [JobID] { base.jobsWithImages() }

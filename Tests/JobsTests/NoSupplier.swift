@@ -13,6 +13,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func imageAccess(of job: JobID, forExtra image: JobSpecification.ImageSource) -> ImageAccess { ImageAccess() }
     func leftoverWarning(for job: JobRecord, beside folder: String) -> String? { nil }
     func requireSpace(for job: JobID, keeping folder: String?) {}
+    func reviewShares() {}
 
     func fetchInputs(
         of job: JobID,
@@ -35,5 +36,5 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func fetchCommit(of: GitSource, login: String?, into: String, for: JobID) throws -> GitCheckout {
         throw UnexpectedCall()
     }
-    func storeDataset(_ folder: String, of key: ContainerKey) throws { throw UnexpectedCall() }
+    func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) throws { throw UnexpectedCall() }
 }

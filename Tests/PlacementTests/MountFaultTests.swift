@@ -53,6 +53,21 @@ struct MountFaultTests {
         #expect(bench.state.job(Bench.id(1))?.message.contains("kernel") == true)
     }
 
+    @Test func aFullShareHoldsUpOnlyItsUsersJobs() {
+        var bench = Bench()
+        bench.node(1) { $0.labels = MountKey.labels(forFullSharesOf: [Bench.user]) }
+        bench.job(1)
+        var scheduler = Scheduler()
+        scheduler.sync(to: bench.state, now: Bench.at(1))
+        for command in scheduler.plan() { bench.apply(command) }
+        #expect(bench.place(of: 1) == nil)
+        #expect(bench.state.job(Bench.id(1))?.message.contains("`godwit output remove --all`") == true)
+        bench.node(1) { $0.labels = MountKey.labels(forFullSharesOf: [UserID(rawValue: "other")]) }
+        scheduler.sync(to: bench.state, now: Bench.at(1))
+        for command in scheduler.plan() { bench.apply(command) }
+        #expect(bench.place(of: 1) == Bench.node(1))
+    }
+
     @Test func theMostKeysFitIntoALabel() {
         var bench = Bench()
         bench.node(1) { $0.labels = MountKey.labels(for: (1...MountKey.limit).map { .path("/\($0)") }) }

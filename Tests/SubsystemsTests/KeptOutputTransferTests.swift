@@ -29,7 +29,9 @@ struct KeptOutputTransferTests {
             let order = try WireKeptOutputOrder(serializedBytes: Array(payload.readableBytesView))
             if order.step == .discard { try await outputs.discard(order.id) }
             return ByteBuffer(
-                message: try WireKeptOutputReply.with { $0.outputs = try outputs.ids.map(outputs.description) }
+                message: try WireKeptOutputReply.with {
+                    $0.outputs = try (outputs.ids + (order.withFiles ? outputs.filesIDs : [])).map(outputs.description)
+                }
             )
         }
 
@@ -65,6 +67,32 @@ struct KeptOutputTransferTests {
         func prepare(_ member: RaftMemberID) {}
         func noteContact(from node: NodeID) {}
         func forget(_ node: NodeID) {}
+    }
+
+    @Test func `Kept files move with their machine's output, and expire seven days after they were made`() async throws
+    {
+        let folder = "/tmp/godwit-kept-\(UInt64.random(in: 0 ... .max))"
+        defer { try? FileSystem.removeAll(folder) }
+        let machine = KeptOutputs(stateFolder: folder + "/from")
+        let leader = KeptOutputs(stateFolder: folder + "/to")
+        for id in ["a-1", "files.a-1"] {
+            try FileSystem.createFolder(folder + "/layer/work")
+            try FileSystem.replace(folder + "/layer/work/file", with: "made")
+            var description = WireKeptOutput()
+            description.id = id
+            description.workingFolder = "/work"
+            try machine.keep(folder + "/layer", as: description)
+        }
+        _ = try await leader.transferAll(from: NodeID(rawValue: "m-1"), through: Machine(outputs: machine)) { _ in nil }
+        #expect(!machine.hasKeptWork)
+        #expect(try FileSystem.readText(leader.location(of: "file", in: "files.a-1")) == "made")
+        let failure = #expect(throws: RPCFailure.self) { try leader.location(of: "fil", in: "files.a-1") }
+        #expect(failure?.message.hasSuffix("which has /work/file") == true)
+        await leader.expireFiles(now: Timestamp(seconds: 7 * 86400 - 1))
+        #expect(leader.filesIDs == ["files.a-1"])
+        await leader.expireFiles(now: Timestamp(seconds: 7 * 86400 + 1))
+        #expect(leader.filesIDs.isEmpty)
+        #expect(leader.ids == ["a-1"])
     }
 
     @Test func `Output that exceeds a share stays on its machine, and does not hold up that of others`() async throws {

@@ -127,7 +127,11 @@ struct OSCARFunction {
             let patterns = prefixes.lazy.flatMap { prefix in
                 suffixes.map { "\(FunctionCall.outputFolder)/**/\(prefix)*\($0)" }
             }
-            pairs.append(("paths", .list(patterns.prefix(JobFiles.entryLimit + 1).map { .text($0) })))
+            // In OSCAR these are filters, which may select nothing.
+            let entries = patterns.prefix(JobFiles.entryLimit + 1).map {
+                DocumentNode.mapping([("path", .text($0)), ("required", .unquoted("false"))])
+            }
+            pairs.append(("paths", .list(Array(entries))))
         }
         draft.set("output", .mapping(pairs, at: output.position))
         draft.set("results", .unquoted("flat"), because: "as in OSCAR, the script names its results")

@@ -30,8 +30,10 @@ extension AgentConnection {
                 throw RPCFailure(.notFound, "there is no job '\(name.prefix(100))'; see `godwit job list --all`")
             }
             // The job's own messages say whether its program has run, and where output that was not stored is.
-            let causes = [job?.outputWarning, job?.state == "completed" ? nil : job?.message].compactMap(\.self)
-            let cause = causes.first { !$0.isEmpty } ?? "It wrote none, or had neither --fetch nor `output.dataset`."
+            let causes = [job?.state == "completed" ? nil : job?.message, job?.outputWarning].compactMap(\.self)
+            let cause =
+                causes.first { !$0.isEmpty }
+                ?? "It wrote none, or had neither --fetch nor `output.dataset`. For the files of a project, add --path PATH."
             throw RPCFailure(.notFound, "job \(known) has no results. \(cause)")
         }
         return .with {

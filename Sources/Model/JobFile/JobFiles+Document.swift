@@ -38,7 +38,7 @@ extension JobOutput {
     var document: DocumentNode {
         let entries = paths.map { path -> DocumentNode in
             requiredPaths?.contains(path) == true
-                ? .mapping([("path", .text(path)), ("required", .flag(true))]) : .text(path)
+                ? .text(path) : .mapping([("path", .text(path)), ("optional", .flag(true))])
         }
         var place: (String, DocumentNode?) = ("to", .text(destination.description))
         if case .dataset(let name) = destination { place = ("dataset", .text(name.rawValue)) }

@@ -76,16 +76,18 @@ extension JobKey {
             .help("with `dataset`: the version is written also when the program fails or is stopped"),
         JobKey("output.paths", "a list of paths, or of the keys below", default: "none")
             .help(
-                "files and folders in the container to store as well, each under its base name; a missing one "
-                    + "causes a warning"
+                "files and folders in the container to store as well, each under its base name; the job fails "
+                    + "if one is missing"
             ),
         JobKey("output.paths[].path", "absolute path in the container")
             .help(
                 "may have the wildcards `*`, `?`, `[a-z]` and `**`; a match is stored relative to the last "
                     + "folder before the first wildcard"
             ),
-        JobKey("output.paths[].required", "`true` or `false`", default: "`false`").since(10)
-            .help("the job fails if it is missing"),
+        JobKey("output.paths[].optional", "`true` or `false`", default: "`false`")
+            .help("the job may complete without it"),
+        JobKey("output.paths[].required", "`true` or `false`", default: "`true`").since(10)
+            .help("the opposite of `optional`"),
         JobKey("output.prefix", "absolute path in the container", default: "none").since(11)
             .help("a folder that holds all `paths`; they are then stored under their paths relative to it"),
         JobKey("output.login", "a secret").help("a secret with the credentials for S3"),

@@ -16,11 +16,13 @@ extension JobKey {
                 write: { $0.map { .list($0.map(\.document)) } }
             ),
         JobKey("stageOut[].from", "absolute path in the container")
-            .help("may have wildcards and `{a,b}` if `prefix` is set; a missing one causes a warning"),
+            .help("may have wildcards and `{a,b}` if `prefix` is set; the job fails if it is missing"),
         JobKey("stageOut[].to", "a path on the node, an http or https URL, or `s3://BUCKET/KEY`").private()
             .help("the destination of the file or folder; existing files are overwritten"),
         JobKey("stageOut[].prefix", "the beginning of `from`", default: "none")
             .help("makes `to` a folder, in which each match is stored under the rest of its path"),
+        JobKey("stageOut[].optional", "`true` or `false`", default: "`false`").since(12)
+            .help("the job may complete without it"),
         JobKey("stageOut[].login", "a secret", default: "none").help("as in `files`"),
         JobKey.check("checkStageOut") { $0.checkStageOut($1) },
     ]
@@ -53,6 +55,9 @@ extension JobSpecificationParser {
         case (.storage, nil): reader.report(node.position, "\(path).login", Self.missingS3LoginMessage)
         case (.node, let login?): reader.report(login.position, "\(path).login", "a path needs no login; remove it")
         default: break
+        }
+        if mapping["optional"].flatMap({ reader.flag($0, path: "\(path).optional") }) == true {
+            output.isOptional = true
         }
         output.prefix = mapping["prefix"].flatMap { reader.text($0, path: "\(path).prefix") }
         if let prefix = output.prefix, !source.utf8.starts(with: prefix.utf8) || JobOutput.isPattern(prefix) {
@@ -108,7 +113,7 @@ extension StagedOutput {
     fileprivate var document: DocumentNode {
         .mapping([
             ("from", .text(path)), ("to", .text(destination.text)), ("prefix", prefix.map(DocumentNode.text)),
-            ("login", login.map(DocumentNode.text)),
+            ("login", login.map(DocumentNode.text)), ("optional", isOptional.map(DocumentNode.flag)),
         ])
     }
 }

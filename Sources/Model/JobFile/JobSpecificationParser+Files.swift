@@ -288,14 +288,19 @@ extension JobSpecificationParser {
     }
 
     private mutating func outputPath(_ node: DocumentNode, _ path: String) -> (path: String, isRequired: Bool)? {
-        guard case .mapping = node.content else { return unmountedPath(node, path).map { ($0, false) } }
+        guard case .mapping = node.content else { return unmountedPath(node, path).map { ($0, true) } }
         guard let mapping = reader.mapping(node, path: path) else { return nil }
-        let isRequired = mapping["required"].flatMap { reader.flag($0, path: "\(path).required") } ?? false
+        let required = mapping["required"].flatMap { reader.flag($0, path: "\(path).required") }
+        let optional = mapping["optional"].flatMap { reader.flag($0, path: "\(path).optional") }
+        if required != nil, required == optional {
+            reader.report(node.position, "\(path).optional", "it contradicts `required`; remove one of them")
+        }
+        let isRequired = required ?? (optional != true)
         guard let place = mapping["path"] else {
             reader.report(
                 node.position,
                 "\(path).path",
-                "name the path, as in {path: /results/model.pt, required: true}"
+                "name the path, as in {path: /results/model.pt, optional: true}"
             )
             return nil
         }

@@ -33,7 +33,7 @@ package struct ProjectJob: Sendable {
         ])
         job = job.setting("datasets", to: .list((job.value(at: "datasets")?.oneOrSeveral ?? []) + [copy]))
         guard let results else { return job.rewrittenText }
-        // A mistyped path loses the real results, so the job must not look successful.
+        // A leader of release 0.6.0 takes a path as optional unless it says otherwise.
         let paths = results.paths.map { path in
             DocumentNode.mapping([("path", .text("\(folder)/\(path)")), ("required", .flag(true))])
         }

@@ -7,6 +7,7 @@ package struct MountKey: Sendable, Hashable {
     /// How many keys fit into the label.
     package static let limit = 75
     private static let labelKey = "godwit-mount-faults"
+    private static let sharesLabelKey = "godwit-full-shares"
 
     private let digits: String
 
@@ -33,17 +34,30 @@ package struct MountKey: Sendable, Hashable {
     /// The key for the very folders that a job, or a gang, has had on its previous nodes.
     package static func earlierFolders(of job: JobID) -> Self { Self(hashing: "earlier folders \(job.rawValue)") }
 
+    /// The key for a user's share of the node's disk, which is unavailable while it is full.
+    package static func diskShare(of user: UserID) -> Self { Self(hashing: "share \(user)") }
+
     fileprivate init(names: ArraySlice<Substring>) { self.init(hashing: "/" + names.joined(separator: "/")) }
 
     /// The node labels that report these keys as unavailable.
-    package static func labels(for keys: [Self]) -> [Label] {
-        keys.isEmpty ? [] : [Label(key: labelKey, value: keys.map(\.digits).sorted().joined(separator: ","))]
+    package static func labels(for keys: [Self]) -> [Label] { labels(labelKey, for: keys) }
+
+    /// The node labels that report these users' shares of the disk as full.
+    package static func labels(forFullSharesOf users: [UserID]) -> [Label] {
+        labels(sharesLabelKey, for: users.prefix(limit).map(diskShare))
+    }
+
+    private static func labels(_ name: String, for keys: [Self]) -> [Label] {
+        keys.isEmpty ? [] : [Label(key: name, value: keys.map(\.digits).sorted().joined(separator: ","))]
     }
 
     /// The keys that a node's labels report as unavailable.
     package static func unavailable(by labels: [Label]) -> Set<Self> {
-        guard let label = labels.first(where: { $0.key == labelKey }) else { return [] }
-        return Set(label.value.split(separator: ",").map { Self(digits: String($0)) })
+        var keys = Set<Self>()
+        for label in labels where label.key == labelKey || label.key == sharesLabelKey {
+            keys.formUnion(label.value.split(separator: ",").map { Self(digits: String($0)) })
+        }
+        return keys
     }
 }
 
@@ -62,6 +76,12 @@ extension JobSpecification {
         }
         let relative = names.dropFirst(mount.target.split(separator: "/").count)
         return relative.reduce(mount.source) { "\($0)/\($1)" }
+    }
+
+    /// The key of the user's share of the disk, if it is in `keys` and the job would add to what the user keeps.
+    package func fullShare(among keys: Set<MountKey>, of user: UserID?) -> MountKey? {
+        guard !keys.isEmpty, let user, hasContainer, !type.isDeclarative else { return nil }
+        return keys.contains(.diskShare(of: user)) ? .diskShare(of: user) : nil
     }
 
     /// The keys in `keys` that the job needs, each with its name for messages.

@@ -28,7 +28,7 @@ package struct NodeRejections: Sendable {
             .map { ($0, closestText(to: $0.rawValue, among: known)) }
         shortage = closestShortage()
         reason = makeReason()
-        explanation = makeExplanation() + mountHint(for: job.specification)
+        explanation = makeExplanation() + mountHint(for: job.specification) + shareHint
     }
 
     private func closestShortage() -> Shortage? {
@@ -95,6 +95,13 @@ package struct NodeRejections: Sendable {
                 + "wrong name like a file server that is down. Otherwise the job starts when the file system is back."
         }
         return ""
+    }
+
+    /// The remedy if the owner's kept work keeps the job from some nodes, with a leading space.
+    private var shareHint: String {
+        guard rejections.contains(where: { $0.blocker == .diskShare }) else { return "" }
+        return " `godwit output list` shows what is kept of ended jobs. Fetch what you need, and free the space with "
+            + "`godwit output remove JOB` or `godwit output remove --all`."
     }
 
     /// The remedy if some nodes are outside the sites of the job's account, with a leading space.

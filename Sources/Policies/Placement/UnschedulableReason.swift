@@ -47,6 +47,8 @@ package enum UnschedulableReason: Sendable, Equatable {
     case fullDisk
     /// A start on the node has just failed at a limit of the kernel.
     case kernelLimit
+    /// What the job's owner keeps on the node has filled their share of its disk.
+    case diskShare
     /// The job's checkpoint is on these other nodes, and cannot be copied.
     case checkpoint([NodeID])
     /// The node cannot restore the job's memory image.
@@ -72,7 +74,9 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// Whether the blocker can clear by itself, when another job ends or the node returns.
     package var isTransient: Bool {
         switch self {
-        case .absent, .suspect, .fullDisk, .kernelLimit, .mount, .addresses, .reserved, .exclusive, .siteLimit: true
+        case .absent, .suspect, .fullDisk, .kernelLimit, .diskShare, .mount, .addresses, .reserved, .exclusive,
+            .siteLimit:
+            true
         case .memory(_, let total, let wanted), .disk(_, let total, let wanted): wanted <= total
         case .devices(_, let total, let wanted): wanted <= total
         case .gpu(let blocker): blocker.isTransient
@@ -115,6 +119,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .batchSystem: "batchSystem"
         case .fullDisk: "diskFull"
         case .kernelLimit: "kernelLimit"
+        case .diskShare: "diskShare"
         case .checkpoint: "checkpoint"
         case .platform(let blocker): blocker.code
         case .vcpus, .pinned, .tooSmall: "vcpus"
@@ -163,6 +168,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .mount(let name): "cannot reach \(name)"
         case .fullDisk: "has a full or missing disk"
         case .kernelLimit: "has reached a limit of its kernel (`godwit status` names it)"
+        case .diskShare: "has no space left in the owner's share of its disk"
         case .checkpoint(let holders):
             "does not have the job's checkpoint, which is on \(holders.map { "node \($0)" }.joined(separator: " and "))"
         case .platform(let blocker): blocker.text
@@ -211,6 +217,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         case .mount(let name): "unable to reach \(name)"
         case .fullDisk: "with a full or missing disk"
         case .kernelLimit: "at a limit of the kernel"
+        case .diskShare: "without space in the owner's share of their disk"
         case .checkpoint: "without its checkpoint"
         case .platform(let blocker): blocker.summary
         case .allocationEnds: "in an allocation that may end before the job"
@@ -343,8 +350,13 @@ package enum UnschedulableReason: Sendable, Equatable {
         // This applies even to a job that names the node.
         if isDiskFull(record) { return .fullDisk }
         if record.labels.contains(kernelLimitLabel) { return .kernelLimit }
-        if let mount = job.mounts(among: MountKey.unavailable(by: record.labels)).first {
-            return .mount(mount.name)
+        let unavailable = MountKey.unavailable(by: record.labels)
+        if let mount = job.mounts(among: unavailable).first { return .mount(mount.name) }
+        // A job that continues is not held up, since its own checkpoint may be what fills the share.
+        if job.specification.fullShare(among: unavailable, of: job.submitter) != nil, job.checkpoint == nil,
+            job.platform == nil
+        {
+            return .diskShare
         }
         if isRefused(job.specification, by: record) { return .takesNoJobs }
         if let checkpoint = job.checkpoint, !checkpoint.isTransferable, !checkpoint.holders.contains(record.node) {

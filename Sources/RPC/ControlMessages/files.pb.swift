@@ -171,7 +171,7 @@ package nonisolated struct WireKeptOutput: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// JOB-INCARNATION
+  /// JOB-INCARNATION; files.JOB-INCARNATION for kept files, JOB for a checkpoint
   package var id: String = String()
 
   /// the job's id
@@ -200,6 +200,15 @@ package nonisolated struct WireKeptOutput: Sendable {
   /// of a task or a run, below `output.to`
   package var subfolders: [String] = []
 
+  /// of kept files and checkpoints
+  package var expiresUnixSeconds: Double = 0
+
+  /// of kept files: the project's folder, or else the working directory
+  package var workingFolder: String = String()
+
+  /// of kept files: the versions whose withdrawal deletes them
+  package var datasets: [String] = []
+
   /// it may not leave these; empty: it may go anywhere
   package var sites: [String] = []
 
@@ -222,6 +231,12 @@ package nonisolated struct WireKeptOutputRequest: Sendable {
   /// METHOD_KEPT_RETRY: a secret of the owner in place of `output.login`
   package var login: String = String()
 
+  /// METHOD_KEPT_FETCH: this file or folder of the kept files, under the name of their id
+  package var path: String = String()
+
+  /// METHOD_KEPT_DISCARD: all of the caller's own, in place of `job`
+  package var all: Bool = false
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -236,6 +251,15 @@ package nonisolated struct WireKeptOutputReply: Sendable {
   package var outputs: [WireKeptOutput] = []
 
   package var warnings: [String] = []
+
+  /// what jobs have left in their containers
+  package var files: [WireKeptOutput] = []
+
+  /// of ended jobs
+  package var checkpoints: [WireKeptOutput] = []
+
+  /// there is more than one reply holds
+  package var isPartial: Bool = false
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -342,6 +366,12 @@ package nonisolated struct WireKeptOutputOrder: Sendable {
 
   /// METHOD_KEPT_READ: only the entries, without the content of files
   package var withoutData: Bool = false
+
+  /// STEP_LIST: also kept files, among `outputs`
+  package var withFiles: Bool = false
+
+  /// METHOD_KEPT_READ: as in KeptOutputRequest
+  package var path: String = String()
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
@@ -880,7 +910,7 @@ nonisolated extension WireImageFindReply: SwiftProtobuf.Message, SwiftProtobuf._
 
 nonisolated extension WireKeptOutput: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".KeptOutput"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}job\0\u{1}incarnation\0\u{1}name\0\u{1}user\0\u{1}node\0\u{3}size_bytes\0\u{3}kept_unix_seconds\0\u{1}destination\0\u{1}reason\0\u{1}subfolders\0\u{2}_\u{2}sites\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}id\0\u{1}job\0\u{1}incarnation\0\u{1}name\0\u{1}user\0\u{1}node\0\u{3}size_bytes\0\u{3}kept_unix_seconds\0\u{1}destination\0\u{1}reason\0\u{1}subfolders\0\u{3}expires_unix_seconds\0\u{3}working_folder\0\u{1}datasets\0\u{2}\\\u{2}sites\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -899,6 +929,9 @@ nonisolated extension WireKeptOutput: SwiftProtobuf.Message, SwiftProtobuf._Mess
       case 9: try { try decoder.decodeSingularStringField(value: &self.destination) }()
       case 10: try { try decoder.decodeSingularStringField(value: &self.reason) }()
       case 11: try { try decoder.decodeRepeatedStringField(value: &self.subfolders) }()
+      case 12: try { try decoder.decodeSingularDoubleField(value: &self.expiresUnixSeconds) }()
+      case 13: try { try decoder.decodeSingularStringField(value: &self.workingFolder) }()
+      case 14: try { try decoder.decodeRepeatedStringField(value: &self.datasets) }()
       case 170: try { try decoder.decodeRepeatedStringField(value: &self.sites) }()
       default: break
       }
@@ -939,6 +972,15 @@ nonisolated extension WireKeptOutput: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if !self.subfolders.isEmpty {
       try visitor.visitRepeatedStringField(value: self.subfolders, fieldNumber: 11)
     }
+    if self.expiresUnixSeconds.bitPattern != 0 {
+      try visitor.visitSingularDoubleField(value: self.expiresUnixSeconds, fieldNumber: 12)
+    }
+    if !self.workingFolder.isEmpty {
+      try visitor.visitSingularStringField(value: self.workingFolder, fieldNumber: 13)
+    }
+    if !self.datasets.isEmpty {
+      try visitor.visitRepeatedStringField(value: self.datasets, fieldNumber: 14)
+    }
     if !self.sites.isEmpty {
       try visitor.visitRepeatedStringField(value: self.sites, fieldNumber: 170)
     }
@@ -957,6 +999,9 @@ nonisolated extension WireKeptOutput: SwiftProtobuf.Message, SwiftProtobuf._Mess
     if lhs.destination != rhs.destination {return false}
     if lhs.reason != rhs.reason {return false}
     if lhs.subfolders != rhs.subfolders {return false}
+    if lhs.expiresUnixSeconds != rhs.expiresUnixSeconds {return false}
+    if lhs.workingFolder != rhs.workingFolder {return false}
+    if lhs.datasets != rhs.datasets {return false}
     if lhs.sites != rhs.sites {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
@@ -965,7 +1010,7 @@ nonisolated extension WireKeptOutput: SwiftProtobuf.Message, SwiftProtobuf._Mess
 
 nonisolated extension WireKeptOutputRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".KeptOutputRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}to\0\u{1}login\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}job\0\u{1}to\0\u{1}login\0\u{1}path\0\u{1}all\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -976,6 +1021,8 @@ nonisolated extension WireKeptOutputRequest: SwiftProtobuf.Message, SwiftProtobu
       case 1: try { try decoder.decodeSingularStringField(value: &self.job) }()
       case 2: try { try decoder.decodeSingularStringField(value: &self.to) }()
       case 3: try { try decoder.decodeSingularStringField(value: &self.login) }()
+      case 4: try { try decoder.decodeSingularStringField(value: &self.path) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.all) }()
       default: break
       }
     }
@@ -991,6 +1038,12 @@ nonisolated extension WireKeptOutputRequest: SwiftProtobuf.Message, SwiftProtobu
     if !self.login.isEmpty {
       try visitor.visitSingularStringField(value: self.login, fieldNumber: 3)
     }
+    if !self.path.isEmpty {
+      try visitor.visitSingularStringField(value: self.path, fieldNumber: 4)
+    }
+    if self.all != false {
+      try visitor.visitSingularBoolField(value: self.all, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -998,6 +1051,8 @@ nonisolated extension WireKeptOutputRequest: SwiftProtobuf.Message, SwiftProtobu
     if lhs.job != rhs.job {return false}
     if lhs.to != rhs.to {return false}
     if lhs.login != rhs.login {return false}
+    if lhs.path != rhs.path {return false}
+    if lhs.all != rhs.all {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1005,7 +1060,7 @@ nonisolated extension WireKeptOutputRequest: SwiftProtobuf.Message, SwiftProtobu
 
 nonisolated extension WireKeptOutputReply: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".KeptOutputReply"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}outputs\0\u{1}warnings\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}outputs\0\u{1}warnings\0\u{1}files\0\u{1}checkpoints\0\u{3}is_partial\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1015,6 +1070,9 @@ nonisolated extension WireKeptOutputReply: SwiftProtobuf.Message, SwiftProtobuf.
       switch fieldNumber {
       case 1: try { try decoder.decodeRepeatedMessageField(value: &self.outputs) }()
       case 2: try { try decoder.decodeRepeatedStringField(value: &self.warnings) }()
+      case 3: try { try decoder.decodeRepeatedMessageField(value: &self.files) }()
+      case 4: try { try decoder.decodeRepeatedMessageField(value: &self.checkpoints) }()
+      case 5: try { try decoder.decodeSingularBoolField(value: &self.isPartial) }()
       default: break
       }
     }
@@ -1027,12 +1085,24 @@ nonisolated extension WireKeptOutputReply: SwiftProtobuf.Message, SwiftProtobuf.
     if !self.warnings.isEmpty {
       try visitor.visitRepeatedStringField(value: self.warnings, fieldNumber: 2)
     }
+    if !self.files.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.files, fieldNumber: 3)
+    }
+    if !self.checkpoints.isEmpty {
+      try visitor.visitRepeatedMessageField(value: self.checkpoints, fieldNumber: 4)
+    }
+    if self.isPartial != false {
+      try visitor.visitSingularBoolField(value: self.isPartial, fieldNumber: 5)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
   package static func ==(lhs: WireKeptOutputReply, rhs: WireKeptOutputReply) -> Bool {
     if lhs.outputs != rhs.outputs {return false}
     if lhs.warnings != rhs.warnings {return false}
+    if lhs.files != rhs.files {return false}
+    if lhs.checkpoints != rhs.checkpoints {return false}
+    if lhs.isPartial != rhs.isPartial {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }
@@ -1094,7 +1164,7 @@ nonisolated extension WireKeptOutputPiece.Kind: SwiftProtobuf._ProtoNameProvidin
 
 nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".KeptOutputOrder"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}step\0\u{1}id\0\u{1}user\0\u{1}folder\0\u{1}subfolders\0\u{1}account\0\u{1}lineage\0\u{3}with_results\0\u{3}only_path\0\u{3}without_data\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}step\0\u{1}id\0\u{1}user\0\u{1}folder\0\u{1}subfolders\0\u{1}account\0\u{1}lineage\0\u{3}with_results\0\u{3}only_path\0\u{3}without_data\0\u{3}with_files\0\u{1}path\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1112,6 +1182,8 @@ nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf.
       case 8: try { try decoder.decodeSingularBoolField(value: &self.withResults) }()
       case 9: try { try decoder.decodeSingularStringField(value: &self.onlyPath) }()
       case 10: try { try decoder.decodeSingularBoolField(value: &self.withoutData) }()
+      case 11: try { try decoder.decodeSingularBoolField(value: &self.withFiles) }()
+      case 12: try { try decoder.decodeSingularStringField(value: &self.path) }()
       default: break
       }
     }
@@ -1148,6 +1220,12 @@ nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf.
     if self.withoutData != false {
       try visitor.visitSingularBoolField(value: self.withoutData, fieldNumber: 10)
     }
+    if self.withFiles != false {
+      try visitor.visitSingularBoolField(value: self.withFiles, fieldNumber: 11)
+    }
+    if !self.path.isEmpty {
+      try visitor.visitSingularStringField(value: self.path, fieldNumber: 12)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1162,6 +1240,8 @@ nonisolated extension WireKeptOutputOrder: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.withResults != rhs.withResults {return false}
     if lhs.onlyPath != rhs.onlyPath {return false}
     if lhs.withoutData != rhs.withoutData {return false}
+    if lhs.withFiles != rhs.withFiles {return false}
+    if lhs.path != rhs.path {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

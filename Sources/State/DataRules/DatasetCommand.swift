@@ -15,7 +15,8 @@ package indirect enum DatasetCommand: SubsystemCommand {
         job: JobID,
         incarnation: Incarnation,
         time: Timestamp,
-        image: ImageFacts? = nil
+        image: ImageFacts? = nil,
+        isIncomplete: Bool? = nil
     )
     /// Makes a change that only the owner or an administrator may make.
     case manageDataset(DatasetChange, name: DatasetID, by: UserID, isAdministrator: Bool, time: Timestamp)
@@ -53,6 +54,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
 
     package var requiredVersion: Int {
         switch self {
+        case .addDatasetOutput(_, _, _, _, _, .some): 12
         case .adoptDatasetVersion, .pruneDatasets, .recordImageScan: 11
         case .manageDataset(.copy, _, _, _, _), .manageDataset(.removeCopy, _, _, _, _): 11
         case .createDataset(let dataset, _) where dataset.name.isPersonal: 11
@@ -65,7 +67,7 @@ package indirect enum DatasetCommand: SubsystemCommand {
         case .createDataset(let dataset, _): dataset.created
         case .recordImageScan(let scan, _): scan.time
         case .adoptDatasetVersion(_, _, _, let time), .pruneDatasets(_, let time): time
-        case .addDatasetVersion(_, _, _, let time), .addDatasetOutput(_, _, _, let time, _),
+        case .addDatasetVersion(_, _, _, let time), .addDatasetOutput(_, _, _, let time, _, _),
             .manageDataset(_, _, _, _, let time), .readDataset(_, _, let time), .expireDatasetGrants(let time):
             time
         case .placeDataset, .holdDataset, .reportImage, .finishWithdrawalMail: nil

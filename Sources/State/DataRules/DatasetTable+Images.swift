@@ -6,6 +6,9 @@ extension DatasetTable {
         update(id) { $0.image = $0.image ?? image }
     }
 
+    /// Keeps a version from being taken as the newest.
+    package mutating func markIncomplete(_ id: DatasetVersionID) { update(id) { $0.isIncomplete = true } }
+
     /// Stores the result of a scan.
     ///
     /// A failure does not replace a result for the same advisories, since any reader can start a scan and cancel it.

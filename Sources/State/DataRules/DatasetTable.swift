@@ -194,8 +194,10 @@ extension Dataset {
 
     /// The version with a number or else the newest usable one, if it may be read.
     package func usableVersion(_ number: Int?) throws(Refusal) -> DatasetVersion {
-        guard let number = number ?? (newestUsable ?? versions.last { $0.removed == nil })?.id.number else {
-            throw refusal(.notFound, .datasetUnavailable, "Dataset '\(name)' has no version yet.")
+        let newest = newestUsable ?? versions.last { $0.removed == nil && $0.isIncomplete != true }
+        guard let number = number ?? newest?.id.number else {
+            let kind = versions.contains { $0.isUsable } ? "complete version" : "version"
+            throw refusal(.notFound, .datasetUnavailable, "Dataset '\(name)' has no \(kind) yet.")
         }
         let version = try existingVersion(number)
         if let message = version.withdrawalMessage { throw refusal(.conflict, .datasetWithdrawn, message) }

@@ -75,6 +75,10 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     @BoxedOptional package internal(set) var image: ImageFacts?
+    /// True if its job had failed or lacked some output, so that it is read only by its number; otherwise nil.
+    ///
+    /// Stored since state format 12.
+    package internal(set) var isIncomplete: Bool?
 
     /// Whether it was withdrawn itself, as opposed to being derived from a withdrawn version.
     package var isWithdrawn: Bool { withdrawal?.source == id }

@@ -23,7 +23,7 @@ extension JobRecord {
     }
 
     /// Whether an exit is a success, or a failure of the program that the current step ignores.
-    func succeeds(with exit: ContainerExit) -> Bool {
+    package func succeeds(with exit: ContainerExit) -> Bool {
         exit.isSuccess || specification.steps?.dropFirst(stepIndex).first?.ignoresError == true && exit.shellCode != nil
     }
 }

@@ -252,6 +252,7 @@ extension JobChange {
         let finalEvent = keepLastCheckpoint(endingWith: event)
         record.address = nil
         enter(state, finalEvent.withFinalSummary(record, at: time))
+        record.hasKeptFiles = nil
         if state == .completed { recordDeadlineOutcome(cpuTime: nil) }
     }
 

@@ -188,6 +188,8 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @BoxedOptional var owedWarning: JobNotification?
     /// A message that says why the current container's output was not stored, and where it is kept instead.
     var keptOutput: String?
+    /// True from when a node has kept the job's files until the job ends; stored since state format 12.
+    var hasKeptFiles: Bool?
     /// A warning that the stored output is incomplete.
     ///
     /// A parent has the latest such warning of its children.
@@ -425,7 +427,7 @@ package enum PendingRequest: Sendable, Codable, Equatable {
     }
     /// Whether the request evicts the job from its node with a final checkpoint.
     package var isEviction: Bool { if case .checkpoint(_, _, true, _) = self { true } else { false } }
-    var isCancel: Bool { if case .cancel = self { true } else { false } }
+    package var isCancel: Bool { if case .cancel = self { true } else { false } }
 }
 
 /// Limits that `job resize` changed.

@@ -159,6 +159,8 @@ package enum StateFeature: Sendable {
     case defaultFailOnOOM
     /// A job counts its restarts, and records which attempt may have run.
     case startCounts
+    /// A job's end says that its files are kept, and optional outputs and incomplete dataset versions are marked.
+    case keptFiles
 
     /// A job whose result is in doubt fails instead of completing.
     case resultDoubts
@@ -196,6 +198,7 @@ package enum StateFeature: Sendable {
         case .activities: 11
         case .renewableTokens, .failureMessages: 11
         case .keptCheckpoints: 12
+        case .keptFiles: 12
         case .resultDoubts: 12
         }
     }

@@ -15,8 +15,9 @@ import Synchronization
 import TLS
 import Transport
 
-// Kept output is job output that stays on a node because it could not be stored at its destination. Users send their
-// requests to the leader, which authorizes them and instructs the nodes that have the output.
+// Kept output is job output that stays on a node because it could not be stored at its destination, and kept files are
+// what a job has left in its container. Users send their requests to the leader, which authorizes them and instructs
+// the nodes.
 extension FileService {
     /// The maximum number of entries and bytes in one reply.
     private static let listLimit = (count: 1000, bytes: 512 << 10)
@@ -26,11 +27,19 @@ extension FileService {
     // MARK: Requests from users
 
     func listKeptOutput(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
+        var reply = try await listAll(request, call).separatingFiles
+        reply.checkpoints = await keptCheckpoints(request, call).map(\.description)
+        return reply
+    }
+
+    /// Lists kept output and files together.
+    private func listAll(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
         let viewer = await replica.visibility
         let resolvedID =
             JobNumber(request.job) == nil ? nil : try? await replica.resolve(forOutput: request.job).id.rawValue
         let order = WireKeptOutputOrder.with {
-            let isOwnOnly = call.peer.right != .admin && viewer.sharedAccounts.isEmpty
+            let isOwnOnly = request.all || call.peer.right != .admin && viewer.sharedAccounts.isEmpty
+            $0.withFiles = true
             $0.id = resolvedID ?? request.job
             $0.user = isOwnOnly ? call.peer.commonName : ""
         }
@@ -58,6 +67,7 @@ extension FileService {
         for reply in replies {
             mergedReply.outputs += reply.outputs
             mergedReply.warnings += reply.warnings
+            if reply.isPartial { mergedReply.isPartial = true }
         }
         if !viewer.sharedAccounts.isEmpty {
             var visibleOutputs: [WireKeptOutput] = []
@@ -71,28 +81,42 @@ extension FileService {
     }
 
     func fetchKeptOutput(_ request: WireKeptOutputRequest, _ replies: Replies<WireKeptOutputPiece>) async throws {
+        guard request.path.utf8.count < 4096 else { throw RPCFailure(.invalid, "a path has less than 4,096 bytes") }
         var sent: Set<String> = []
         let outputs = try await findOutputs(by: request, replies.call).outputs
         for kept in outputs { try await requireResidency(of: kept, for: replies.call) }
         // Skip duplicates, since two nodes have the output while it is being moved.
         for kept in outputs where sent.insert(kept.id).inserted {
+            let order = WireKeptOutputOrder.with {
+                $0.id = kept.id
+                $0.path = kept.isFiles ? request.path : ""
+            }
             guard kept.node != node.rawValue else {
-                try await mappingErrors {
-                    try await nodeFiles?.keptOutputs.send(.with { $0.id = kept.id }, replies.send)
-                }
+                try await mappingErrors { try await nodeFiles?.keptOutputs.send(order, replies.send) }
                 continue
             }
-            try await link.stream(.keptRead, .with { $0.id = kept.id }, from: NodeID(rawValue: kept.node)) {
-                try await replies.send($0)
-            }
+            try await link.stream(.keptRead, order, from: NodeID(rawValue: kept.node)) { try await replies.send($0) }
         }
     }
 
     func discardKeptOutput(_ request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
-        try await change(request, call, verb: "discard") { kept in
-            try await discardOnHolder(kept)
-            return "discarded its kept output"
+        var jobs = request.all || !request.job.isEmpty ? await keptCheckpoints(request, call).map(\.job) : []
+        // As for output, an administrator's own job comes first.
+        if case let own = jobs.filter({ $0.submitter.rawValue == call.peer.commonName }), !own.isEmpty { jobs = own }
+        guard request.all || Set(jobs.map(\.specification.name)).count == jobs.count else {
+            throw RPCFailure(.conflict, "several jobs of this name keep checkpoints; name one by its ID")
         }
+        var reply = WireKeptOutputReply()
+        do {
+            reply = try await change(request, call, verb: "discard") { kept in
+                try await discardOnHolder(kept)
+                return kept.isFiles ? "discarded its kept files" : "discarded its kept output"
+            }
+        } catch let failure as RPCFailure where failure.code == .notFound && !jobs.isEmpty {}
+        reply = reply.separatingFiles
+        reply.checkpoints = try await mappingErrors { try await discardCheckpoints(of: jobs, for: call) }
+        if jobs.count == Self.keptCheckpointLimit { reply.isPartial = true }
+        return reply
     }
 
     private func discardOnHolder(_ kept: WireKeptOutput) async throws {
@@ -183,8 +207,16 @@ extension FileService {
 
     /// Finds the kept output that a request names, and throws if there is none.
     private func findOutputs(by request: WireKeptOutputRequest, _ call: RPCCall) async throws -> WireKeptOutputReply {
-        guard !request.job.isEmpty else { throw RPCFailure(.invalid, "name a job; `godwit output list` shows them") }
-        var found = try await listKeptOutput(request, call)
+        guard request.all ? call.method == .keptDiscard : !request.job.isEmpty else {
+            throw RPCFailure(.invalid, "name a job; `godwit output list` shows them")
+        }
+        var found = try await listAll(request, call)
+        let files = found.outputs.first(where: \.isFiles)
+        // Files have no destination, and are fetched only by their ID or by a path.
+        if call.method != .keptDiscard {
+            let wantsFiles = call.method == .keptFetch && (!request.path.isEmpty || files?.id == request.job)
+            found.outputs.removeAll { $0.isFiles != wantsFiles }
+        }
         // Prefer the caller's own job. Only administrators may do more than fetch another user's output.
         let ownOutputs = found.outputs.filter { $0.user == call.peer.commonName }
         if await replica.visibility.isPrivate,
@@ -195,11 +227,14 @@ extension FileService {
         for kept in found.outputs where call.method != .keptDiscard {
             try await replica.requireDatasetAccess(toOutputOf: JobID(rawValue: kept.job), for: call.request, at: now())
         }
-        guard found.outputs.isEmpty else { return found }
+        if found.outputs.isEmpty { found.isPartial = false }
+        guard found.outputs.isEmpty, !request.all else { return found }
         if let job = try? await replica.resolve(request.job) { try call.request.requireOwner(of: job) }
         throw RPCFailure(
             .notFound,
-            "no output of '\(request.job.prefix(200))' is kept; see `godwit output list`"
+            "no output of '\(request.job.prefix(200))' is kept; "
+                + (files.map { "get its files with `godwit job fetch \($0.job) --path PATH`" }
+                    ?? "see `godwit output list`")
                 + found.warnings.prefix(1).map { ". \($0)" }.joined()
         )
     }
@@ -212,7 +247,8 @@ extension FileService {
         _ body: (inout WireKeptOutput) async throws -> String
     ) async throws -> WireKeptOutputReply {
         var reply = try await findOutputs(by: request, call)
-        for (name, outputs) in Dictionary(grouping: reply.outputs, by: \.name) where Set(outputs.map(\.job)).count > 1 {
+        for (name, outputs) in Dictionary(grouping: reply.outputs, by: \.name)
+        where !request.all && Set(outputs.map(\.job)).count > 1 {
             throw RPCFailure(
                 .conflict,
                 "several jobs called '\(name)' have kept output; name one by its ID, which `godwit output list` shows"
@@ -234,7 +270,8 @@ extension FileService {
                 name: first.name,
                 node: NodeID(rawValue: first.node)
             )
-            let what = "Asked to \(verb) the kept output of '\(request.job.prefix(200))'."
+            let jobs = request.all ? "all of their jobs" : "'\(request.job.prefix(200))'"
+            let what = "Asked to \(verb) the kept output of \(jobs)."
             let command = Command.attributed(.handedOn(act: operation, subject: subject, what: what))
             if let refusal = try await replica.propose(command).refusal { throw refusal }
         }
@@ -259,12 +296,13 @@ extension FileService {
     private static func bounded(_ reply: WireKeptOutputReply) -> WireKeptOutputReply {
         var result = reply
         var remainingBytes = listLimit.bytes
-        result.outputs = reply.outputs.sorted { ($0.keptUnixSeconds, $0.id) < ($1.keptUnixSeconds, $1.id) }
+        result.outputs = reply.outputs.sorted { $0.rank < $1.rank }
             .prefix(listLimit.count).prefix {
                 remainingBytes -= ((try? $0.serializedBytes()) ?? [UInt8]()).count
                 return remainingBytes > 0
             }
         if result.outputs.count < reply.outputs.count {
+            result.isPartial = true
             result.warnings.append("There is too much kept output for one command; these are the oldest.")
         }
         result.warnings = Array(Set(result.warnings).sorted().prefix(100))
@@ -300,7 +338,11 @@ extension FileService {
 
     /// Describes kept output for other nodes, using the job's record if the description could not be saved.
     private func description(ofKept id: String) async throws -> WireKeptOutput {
-        var kept = try requireNodeFiles().keptOutputs.description(of: id)
+        try await completing(requireNodeFiles().keptOutputs.description(of: id))
+    }
+
+    private func completing(_ description: WireKeptOutput) async throws -> WireKeptOutput {
+        var kept = description
         if kept.user.isEmpty, let job = try await replica.job(JobID(rawValue: kept.job)) {
             kept.name = job.specification.name
             kept.user = job.submitter.rawValue
@@ -315,8 +357,14 @@ extension FileService {
         guard let nodeFiles else { return reply }
         switch order.step {
         case .list:
-            for id in nodeFiles.keptOutputs.ids + (order.withResults ? nodeFiles.keptOutputs.resultIDs : []) {
-                let kept = try await description(ofKept: id)
+            let all = nodeFiles.keptOutputs
+            let stored = try await tryOnThread {
+                let ids = all.ids + (order.withResults ? all.resultIDs : []) + (order.withFiles ? all.filesIDs : [])
+                // A failed array leaves thousands of descriptions, which a request for one ID need not read.
+                return try (ids.contains(order.id) ? [order.id] : ids).map(all.description)
+            }
+            for description in stored {
+                let kept = try await completing(description)
                 if order.user.isEmpty || order.user == kept.user, kept.isNamed(order.id) { reply.outputs.append(kept) }
             }
         case .deliver:
@@ -336,16 +384,31 @@ extension FileService {
                     under: securityContext
                 )
             } catch let error where isRestricted { throw RPCFailure(.conflict, withoutPaths("\(error)")) }
-        case .discard: try await nodeFiles.keptOutputs.discard(order.id)
+        case .discard:
+            try await nodeFiles.keptOutputs.discard(order.id)
+            isReviewDue.withLock { $0 = true }
         case .UNRECOGNIZED: throw RPCFailure(.unimplemented, "node \(node) does not know this step; upgrade it")
         }
         return Self.bounded(reply)
     }
 }
 
+extension WireKeptOutputReply {
+    /// The reply as users get it, with the kept files in a list of their own.
+    fileprivate var separatingFiles: Self {
+        var reply = self
+        reply.files = outputs.filter(\.isFiles)
+        reply.outputs.removeAll(where: \.isFiles)
+        return reply
+    }
+}
+
 extension WireKeptOutput {
+    /// Output comes first, so that many kept files cannot push it out of a list.
+    fileprivate var rank: (Int, Double, String) { (isFiles ? 1 : 0, keptUnixSeconds, id) }
+
     /// Whether `reference` is the output's ID, or the name or ID of its job or of that job's array or schedule.
-    fileprivate func isNamed(_ reference: String) -> Bool {
+    func isNamed(_ reference: String) -> Bool {
         ["", id, job, name, JobID(rawValue: job).parentAndIndex?.0.rawValue].contains(reference)
             || name.hasPrefix(reference + "[")
     }

@@ -1,8 +1,10 @@
 import ClusterState
 import Containers
+import ControlMessages
 package import JobModel
 import Jobs
 import LinuxSystem
+import Placement
 import Replication
 import Synchronization
 import Waiting
@@ -39,6 +41,31 @@ extension FileService {
     private func require(_ share: StorageShare?, of user: UserID) throws {
         guard let free = store.space?.free, let refusal = share?.refusal(of: 0, by: user, free: free) else { return }
         throw ContainerError(.diskFull, "On node \(node), \(refusal).", remedy: "")
+    }
+
+    /// The node labels that say whether it keeps output or files, and whose new jobs it does not take.
+    package var labels: [Label] {
+        (nodeFiles?.keptOutputs.hasKeptWork == true ? [NodeRecord.keptOutputLabel] : [])
+            + MountKey.labels(forFullSharesOf: fullShares.withLock { $0 })
+    }
+
+    /// Finds the users who have used up their share, and who can free space by discarding kept work.
+    ///
+    /// Their new jobs wait, whether isolated or not, because kept work is never dropped to make space.
+    package func reviewShares() async {
+        guard let kept = nodeFiles?.keptOutputs, let space = store.space else { return }
+        var full: [UserID] = []
+        let used = DiskUse(bytes: space.total.rawValue, files: space.totalFiles) - space.free
+        // Measuring is slow, and needless while one user could own all that the disk holds.
+        if !(space.free - space.reserve).covers(used / 3) {
+            let ended = await replica.state.jobs(in: .checkpointOn(node)).filter(\.state.isFinal).map(\.submitter)
+            let owners = await onThread { (kept.ids + kept.filesIDs).compactMap { try? kept.description(of: $0).user } }
+            for user in Set(ended + owners.filter { !$0.isEmpty }.map(UserID.init(rawValue:))).sorted() {
+                guard let share = await share(of: user), let free = store.space?.free else { continue }
+                if share.refusal(of: 0, by: user, free: free) != nil { full.append(user) }
+            }
+        }
+        fullShares.withLock { [full] in $0 = full }
     }
 
     /// Enables or disables the enforcement of a user's share in the store.

@@ -46,6 +46,10 @@ package final class FileService: Service {
     let busyOutputs = Mutex<Set<String>>([])
     /// Serializes the measuring of users' disk usage.
     let measurementLock = AsyncMutex()
+    /// The users whose new jobs this node does not take, because what they keep here has filled their share.
+    let fullShares = Mutex<[UserID]>([])
+    /// Whether kept work has been discarded since the shares were reviewed.
+    let isReviewDue = Mutex(false)
 
     package init(
         node: NodeID,
@@ -73,6 +77,7 @@ package final class FileService: Service {
     package func run() async throws {
         await cancelWhenGracefulShutdown { [self] in
             var nextCollection = ContinuousClock.now + .seconds(60)
+            var nextReview = ContinuousClock.now
             var watch = UploadWatch()
             while (try? await replica.idleBackoff.wait(.seconds(2), wakingOn: .jobs)) != nil {
                 let state = await replica.state
@@ -81,7 +86,12 @@ package final class FileService: Service {
                 // Resetting the watch rechecks all jobs, which also detects files deleted from the store.
                 if isDue || !isVoter { watch = UploadWatch() }
                 if isVoter { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
+                if isReviewDue.withLock({ exchange(&$0, with: false) }) || nextReview <= .now {
+                    await reviewShares()
+                    nextReview = .now + .seconds(15)
+                }
                 guard isDue else { continue }
+                await nodeFiles?.keptOutputs.expireFiles(now: now())
                 await collectGarbage(in: state)
                 await cleanUpCalls()
                 nextCollection = .now + .seconds(600)

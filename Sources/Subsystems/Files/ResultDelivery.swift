@@ -85,6 +85,9 @@ struct ResultDelivery {
             )
         }
         let links = try await files.upload(folder, to: place, in: storage, for: call)
+        guard links.isEmpty else {
+            throw FileProblem("storage cannot hold links, and \(links.count) lead to nothing that the call has written")
+        }
         let staleFiles = existingFiles?.filter { newFiles[$0.key] == nil }
         var blocker = await blocker(toDeleting: staleFiles)
         for path in (staleFiles ?? [:]).keys where blocker == nil {
@@ -95,7 +98,6 @@ struct ResultDelivery {
             overwritten: newFiles.keys.count { existingFiles?[$0] != nil },
             staleFiles: staleFiles
         )
-            + (links.isEmpty ? [] : ["Storage cannot hold links; \(links.count) are left out."])
     }
 
     /// The reason that old files must not be deleted from the result's folder; nil if only this input uses the folder.

@@ -55,6 +55,11 @@ extension OutputReport {
     var redactingPaths: OutputReport {
         var report = self
         report.failure = failure.map(withoutPaths)
+        report.omissions = omissions.map(withoutPaths)
+        // The name of a link or a match may have no slash.
+        if omissions.contains(where: { $0.contains("left out") }) {
+            report.omissions = ["Some files were left out of its output; their names are withheld."]
+        }
         if !warnings.isEmpty {
             report.warnings = ["Some files were renamed, left out or left over; their names are withheld."]
         }

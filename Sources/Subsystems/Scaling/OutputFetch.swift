@@ -136,7 +136,8 @@ struct OutputFetch: Sendable {
     private func check(_ kept: WireKeptOutput, on machine: MachineRecord) async throws {
         guard await dependencies.replica.state.machines.settings(of: machine.name)?.owner != nil else { return }
         let job = JobID(rawValue: kept.job)
-        guard [KeptOutputs.id(ofResultOf: job), "\(job)-\(kept.incarnation)"].contains(kept.id),
+        let key = ContainerKey(job: job, incarnation: Incarnation(rawValue: kept.incarnation))
+        guard [KeptOutputs.id(ofResultOf: job), KeptOutputs.id(ofFilesOf: key), "\(key)"].contains(kept.id),
             try await mayHaveOutput(machine, of: job, user: kept.user)
         else { throw RPCFailure(.forbidden, "it keeps output of a job that does not belong to its owner") }
     }

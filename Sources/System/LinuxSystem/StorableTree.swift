@@ -22,6 +22,34 @@ package struct StorableTree: Sendable {
         }
     }
 
+    /// Lists one folder, and escapes the names that are not UTF-8 and that `isWanted` accepts.
+    ///
+    /// In `original`, each invalid sequence is U+FFFD. `name` is the entry's name afterwards.
+    package static func list(
+        _ path: String,
+        escaping isWanted: (String) -> Bool
+    ) throws(SystemError) -> [(
+        original: String, name: String
+    )] {
+        let folder = try OwnedDescriptor(opening: path, O_RDONLY | O_DIRECTORY)
+        var entries: [(original: String, name: String)] = []
+        for raw in try FileSystem.rawNames(in: folder.rawValue, below: path) {
+            let bytes = raw.dropLast().map(UInt8.init(truncatingIfNeeded:))
+            let original = String(decoding: bytes, as: UTF8.self)
+            let needsEscape = !original.utf8.elementsEqual(bytes) && isWanted(original)
+            entries.append((original, (needsEscape ? escape(raw, in: folder.rawValue) : nil) ?? original))
+        }
+        return entries
+    }
+
+    /// Gives an entry an unused name that is UTF-8; nil if it cannot be renamed.
+    private static func escape(_ raw: [CChar], in folder: Int32) -> String? {
+        var name = escaped(raw.dropLast().map(UInt8.init(truncatingIfNeeded:)))
+        var status = stat()
+        while unsafe fstatat(folder, name, &status, AT_SYMLINK_NOFOLLOW) == 0 { name = "_" + name }
+        return unsafe renameat(folder, raw, folder, name) == 0 ? name : nil
+    }
+
     /// Returns the entry's path if it is a folder.
     private mutating func change(_ raw: [CChar], in folder: Int32, at path: String) -> String? {
         var status = stat()
@@ -37,8 +65,8 @@ package struct StorableTree: Sendable {
             return nil
         }
         if valid == nil {
-            while unsafe fstatat(folder, name, &status, AT_SYMLINK_NOFOLLOW) == 0 { name = "_" + name }
-            guard unsafe renameat(folder, raw, folder, name) == 0 else { return nil }
+            guard let escaped = Self.escape(raw, in: folder) else { return nil }
+            name = escaped
             renamed.append(path + name)
         }
         return kind == S_IFDIR ? path + name : nil

@@ -101,6 +101,7 @@ extension RandomCluster {
             return dice.pick([
                 .keepOutput(job: job.id, incarnation: job.incarnation, sentence: "Not stored.", time: now),
                 .warnOfOutput(job: job.id, incarnation: job.incarnation, sentence: "Incomplete.", time: now),
+                .keepFiles(job: job.id, time: now),
             ])
         }
         guard let job = anyJob(preferring: { !$0.role.isRunnable }),

@@ -181,7 +181,7 @@ const mayRead = ({access}) => !!access && maySubmit();
  * @param {Wire.Dataset} dataset
  */
 const fileCount = ({id, state, fileCount}, dataset) =>
-  mayRead(dataset) && state === "valid"
+  mayRead(dataset) && (state === "valid" || state === "incomplete")
     ? h("a", {href: address("datasets", id, {tab: "files"})}, number(fileCount))
     : number(fileCount);
 

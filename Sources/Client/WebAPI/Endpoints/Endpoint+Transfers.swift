@@ -50,9 +50,9 @@ extension Endpoint {
             Endpoint(
                 .GET,
                 "/outputs/{job}/archive",
-                "Download kept output",
+                "Download kept output, or a path of a job's kept files",
                 calls: [Method.keptFetch.descriptor],
-                fields: [],
+                fields: ["path"],
                 output: .file(mediaType: "application/zip"),
                 handler: fetchOutput
             ),

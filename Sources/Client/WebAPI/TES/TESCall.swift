@@ -86,13 +86,13 @@ struct TESCall {
         return id
     }
 
-    private func submit(_ task: TESTask, key: String) async throws -> String {
+    private func submit(_ task: TESTask, key: String, marksOptional: Bool = true) async throws -> String {
         let urls = (task.inputs ?? []).compactMap(\.url) + (task.outputs ?? []).map(\.url)
         var secretNames = Set<String>()
         if urls.contains(where: { $0.hasPrefix("s3://") }) {
             secretNames = Set(try await callWithRetries(.secretList, WireSecretListRequest()).secrets.map(\.name))
         }
-        let conversion = try TESConversion(task, key: key, secretNames: secretNames)
+        let conversion = try TESConversion(task, key: key, secretNames: secretNames, marksOptional: marksOptional)
         var request = WireJobSubmitRequest()
         request.idempotencyKey = key
         request.refuseMissing = true
@@ -110,6 +110,11 @@ struct TESCall {
             let reply = try await callWithRetries(.jobSubmit, request)
             if !reply.id.isEmpty { return reply.id }
             reason = reply.admission.reason
+        } catch let failure as RPCFailure
+            where marksOptional
+            && (failure.reason.code == .upgradeNeeded || failure.problems.contains { $0.path.hasSuffix(".optional") })
+        {
+            return try await submit(task, key: key, marksOptional: false)
         } catch let failure as RPCFailure where !failure.problems.isEmpty {
             throw APIError(.badRequest, conversion.message(for: failure.problems))
         } catch let failure as RPCFailure where failure.code == .notFound {

@@ -31,6 +31,7 @@ struct TESConversion {
     private let executors: [TESTask.Executor]
     private let nextflow: NextflowTask?
     private let secretNames: Set<String>
+    private let marksOptional: Bool
     private var parameters: [Parameter: String] = [:]
     private var keys: [String: JSON] = [:]
     /// The task's field for each key of the job file.
@@ -40,8 +41,10 @@ struct TESConversion {
 
     /// Converts a task; a hash of the idempotency key `key` is appended to the job's name to make it unique.
     ///
-    /// `secretNames` are the user's secrets, among which each bucket finds its credentials.
-    init(_ task: TESTask, key: String, secretNames: Set<String>) throws {
+    /// `secretNames` are the user's secrets, among which each bucket finds its credentials. `marksOptional` is
+    /// false for a cluster before state format 12, in which all outputs are optional.
+    init(_ task: TESTask, key: String, secretNames: Set<String>, marksOptional: Bool = true) throws {
+        self.marksOptional = marksOptional
         executors = task.executors ?? []
         guard (1...JobStep.limit).contains(executors.count) else {
             throw APIError(.badRequest, "executors: there are \(executors.count); write 1 to \(JobStep.limit)")
@@ -253,6 +256,8 @@ struct TESConversion {
             let field = "outputs[\(index)]"
             var entry = try location(output.url, as: "to", field: field + ".url")
             entry["from"] = .string(output.path)
+            // TES cannot mark an output as optional, so engines list those too, and check the results themselves.
+            if marksOptional { entry["optional"] = .yes }
             if output.hasPattern { entry["prefix"] = output.pathPrefix.map(JSON.string) }
             entries.append(.object(entry))
             (fields["stageOut[\(index)]"], fields["stageOut[\(index)].prefix"]) = (field, field + ".path_prefix")

@@ -18,6 +18,8 @@ package struct JobFiles: Sendable, Codable, Equatable {
     package static let entryLimit = 64
     /// The maximum number of entries in `files` and in `stageOut`.
     package static let fileLimit = 4096
+    /// How long a node keeps the files that a job has left in its container.
+    package static let retention = Duration.seconds(7 * 86400)
 
     /// The input files, in staging order.
     ///
@@ -65,6 +67,12 @@ package struct JobFiles: Sendable, Codable, Equatable {
         let logins = (inputs ?? []).map(\.login) + [registryLogin, output?.login, trigger?.login, build?.login]
         let staging = (stageOut ?? []).compactMap(\.login)
         return Set((secrets ?? []).map(\.name) + logins.compactMap(\.self) + staging).sorted()
+    }
+
+    /// Whether some output goes to S3 or a URL, which cannot hold symbolic links.
+    package var goesToObjectStorage: Bool {
+        if case .storage = output?.destination { return true }
+        return stageOut?.contains { if case .node = $0.destination { false } else { true } } == true
     }
 
     /// The digests of the files uploaded from the submitting machine.
@@ -330,6 +338,11 @@ extension JobSpecification {
 
     /// Whether the job runs on its node's root file system instead of an image.
     package var runsOnNodeFiles: Bool { image == .rootFolder(path: "/") }
+
+    /// The folder that holds the writable copy of its owner's project; nil if the job is no project.
+    package var projectFolder: String? {
+        datasets?.first { $0.isCopy == true && $0.reference.name.isPersonal && $0.target == "/project" }?.target
+    }
 
     /// The folder on the node that its output goes to.
     package var outputFolder: String? { if case .folder(let path) = files.output?.destination { path } else { nil } }

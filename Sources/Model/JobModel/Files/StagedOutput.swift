@@ -25,6 +25,10 @@ package struct StagedOutput: Sendable, Codable, Equatable {
     package var prefix: String?
     /// The name of the secret with the destination's credentials.
     package var login: String?
+    /// True if the job may complete without it, and otherwise nil.
+    ///
+    /// Stored since state format 12.
+    package var isOptional: Bool?
 
     package init(_ path: String, to destination: Destination) {
         self.path = path

@@ -256,7 +256,8 @@ struct NodeCache: Sendable {
             checkpoint: entry.map { ["\(record.id) \($0.generation)"] + $0.holders.map(\.rawValue) },
             owners: owners.filter { $0.admits(record.specification, of: record.submitter) }.map(\.user),
             avoidedNodes: nodes,
-            mounts: record.mounts(among: faultyMounts).map(\.key),
+            mounts: record.mounts(among: faultyMounts).map(\.key)
+                + [record.specification.fullShare(among: faultyMounts, of: record.submitter)].compactMap(\.self),
             usesClusterResources: record.specification.execution.usesClusterResources,
             pilot: mayHavePilots && isWaiting
                 ? PilotKey(

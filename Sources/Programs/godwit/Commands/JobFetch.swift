@@ -3,6 +3,7 @@ import ControlMessages
 import DatasetFiles
 import JobClient
 import JobModel
+import LinuxSystem
 import Reports
 import SwiftProtobuf
 import Transport
@@ -11,14 +12,16 @@ import Transport
 struct JobFetch: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "fetch",
-        abstract: "Bring the results of an ended job to this machine.",
+        abstract: "Bring the results or files of an ended job to this machine.",
         discussion: """
-            It gets what this job has stored with 'godwit run --fetch' or `output.dataset`. It replaces files of \
-            earlier fetches, but no file that you have made or edited, and deletes nothing. See using/projects.md in \
-            the manual. JSON: JobResults.
+            It gets what this job has stored with 'godwit run --fetch' or `output.dataset`. With --path, it gets \
+            files that the job has written in its container, which are kept for 7 days if the job did not complete or \
+            is a project. It replaces files of earlier fetches, but no file that you have made or edited, and deletes \
+            nothing. See using/files.md in the manual. JSON: JobResults.
 
               godwit job fetch train-483920
               godwit job fetch train-483920 first-try
+              godwit job fetch train-483920 --path results --path /tmp/trace.log
             """
     )
 
@@ -28,14 +31,29 @@ struct JobFetch: GodwitCommand {
     @Argument(help: "The folder to write into, usually the project's.", completion: .directory)
     var folder = "."
 
+    @Option(
+        name: .customLong("path"),
+        help: ArgumentHelp(
+            "A kept file or folder to get instead of the results; may be repeated. A relative path is below the "
+                + "project or the job's working directory.",
+            valueName: "path"
+        )
+    )
+    var paths: [String] = []
+
     @Flag(help: "Also replace files that you have made or edited.")
     var replace = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
-    func validate() throws { try validateJobNames([job]) }
+    func validate() throws {
+        try validateJobNames([job])
+        if paths.contains("") { throw ValidationError("--path is empty; write . for the whole working directory") }
+        if paths.count > 1000 { throw ValidationError("Give at most 1,000 paths, or name their folder") }
+    }
 
     func run(in context: CommandContext) async throws -> ExitStatus {
+        guard paths.isEmpty else { return try await fetchKeptFiles(in: context) }
         let results = try await options.results(of: job, in: context)
         let summary = try await options.fetch(results, into: folder, overwrites: replace, in: context)
         if results.state != JobState.completed.rawValue {
@@ -44,6 +62,40 @@ struct JobFetch: GodwitCommand {
         try options.print(results, in: context) { _ in [summary] }
         return .success
     }
+
+    private func fetchKeptFiles(in context: CommandContext) async throws -> ExitStatus {
+        var results = WireJobResults()
+        var summary = ""
+        do {
+            try await options.withConnection(in: context) { agent in
+                var fetch = try await KeptFilesFetch(of: job, through: agent)
+                try await fetch.fetch(paths, into: folder, overwrites: replace)
+                if let warning = fetch.warning { context.warn(warning) }
+                results.job = fetch.kept.job
+                results.name = fetch.kept.name
+                results.state = fetch.state
+                summary = fetchSummary(
+                    fetch.counts.written,
+                    unchanged: fetch.counts.unchanged,
+                    of: results,
+                    into: folder
+                )
+            }
+        } catch let conflict as FetchConflict {
+            throw CommandFailure(.failure, "\(conflict); nothing was fetched. Name a new folder, or add --replace")
+        } catch let failure as RPCFailure {
+            throw CommandFailure(failure.wire)
+        } catch let error where error is SystemError || error is ContentError {
+            throw CommandFailure(.failure, "the files were not fetched: \(error)")
+        }
+        try options.print(results, in: context) { _ in [summary] }
+        return .success
+    }
+}
+
+private func fetchSummary(_ written: Int, unchanged: Int, of results: WireJobResults, into folder: String) -> String {
+    let rest = unchanged == 0 ? "" : "; \(unchanged) had not changed"
+    return printable("fetched \(written) file\(written == 1 ? "" : "s") of \(results.name) into \(folder)\(rest)")
 }
 
 extension ClusterOptions {
@@ -72,8 +124,6 @@ extension ClusterOptions {
                 )
             }
         }
-        let count = "\(fetched.writtenCount) file\(fetched.writtenCount == 1 ? "" : "s")"
-        let rest = fetched.unchangedCount == 0 ? "" : "; \(fetched.unchangedCount) had not changed"
-        return printable("fetched \(count) of \(results.name) into \(folder)\(rest)")
+        return fetchSummary(fetched.writtenCount, unchanged: fetched.unchangedCount, of: results, into: folder)
     }
 }

@@ -12,7 +12,7 @@ import SwiftProtobuf
 struct OutputGroup: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "output",
-        abstract: "Recover output that could not be stored.",
+        abstract: "Recover or delete what is kept of ended jobs.",
         subcommands: [OutputList.self, OutputFetch.self, OutputRetry.self, OutputRemove.self]
     )
 
@@ -39,7 +39,7 @@ struct OutputGroup: ParsableCommand {
 struct OutputList: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "list",
-        abstract: "List the output that nodes keep because it could not be stored.",
+        abstract: "List the output, files and checkpoints that are kept of ended jobs.",
         discussion: """
             Users see the output of their own jobs, and administrators that of all jobs. JSON: KeptOutputReply.
 
@@ -57,7 +57,8 @@ struct OutputList: GodwitCommand {
             try await $0.call(.keptList, .with { $0.job = job ?? "" })
         }
         try options.print(reply, in: context) { style in
-            guard !reply.outputs.isEmpty else { return ["no output is kept"] }
+            let expiring = Self.lines(ofExpiring: reply, style)
+            guard !reply.outputs.isEmpty else { return ["no output is kept that could not be stored"] + expiring }
             let titles = ["JOB", "ID", "USER", "NODE", "SIZE", "KEPT"]
             var table = Table(
                 columns: titles.map { .init(title: $0) }
@@ -73,12 +74,26 @@ struct OutputList: GodwitCommand {
                     .init($0.destination), .init(oneLine($0.reason), .faint),
                 ]
             }
-            return table.lines(style)
+            return table.lines(style) + expiring
         } names: {
             reply.outputs.map(\.id)
         }
         OutputGroup.printWarnings(of: reply, in: context)
         return .success
+    }
+
+    private static func lines(ofExpiring reply: WireKeptOutputReply, _ style: Presentation) -> [String] {
+        let all = reply.files.map { ("files", $0) } + reply.checkpoints.map { ("checkpoint", $0) }
+        guard !all.isEmpty else { return [] }
+        var table = Table(columns: ["JOB", "ID", "USER", "NODE", "KEPT", "SIZE", "UNTIL"].map { .init(title: $0) })
+        table.rows = all.map { kind, kept in
+            [
+                .init(kept.name, .strong), .init(kept.id), .init(kept.user), .init(kept.node), .init(kind),
+                .init("\(ByteCount.bytes(Int64(clamping: kept.sizeBytes)))"),
+                .init(style.timeText(kept.expiresUnixSeconds)),
+            ]
+        }
+        return [""] + table.lines(style)
     }
 }
 
@@ -110,12 +125,13 @@ struct OutputFetch: GodwitCommand {
         let request = WireKeptOutputRequest.with { $0.job = job }
         do {
             let reply = try await options.withConnection(in: context) { agent in
-                let reply = try await agent.call(.keptList, request)
+                var reply = try await agent.call(.keptList, request)
+                reply.outputs += reply.files.filter { $0.id == job }
                 if let taken = reply.outputs.first(where: { FileSystem.status("\(folder)/\($0.id)") != nil }) {
                     throw CommandFailure(.failure, "\(folder)/\(taken.id) exists; remove it, or name another folder")
                 }
                 if !reply.outputs.isEmpty { try FileSystem.createFolder(temporaryFolder) }
-                try await receive(request, from: agent, into: temporaryFolder)
+                try await agent.receiveKept(request, into: temporaryFolder)
                 return reply
             }
             let ids = try FileSystem.list(temporaryFolder)
@@ -129,24 +145,6 @@ struct OutputFetch: GodwitCommand {
             throw CommandFailure(.failure, "the output was not fetched: \(error)")
         }
         return .success
-    }
-
-    private func receive(
-        _ request: WireKeptOutputRequest,
-        from agent: any AgentConnection,
-        into root: String
-    )
-        async throws
-    {
-        var writer = TreeWriter(root: root)
-        let kinds: [WireKeptOutputPiece.Kind: FileSystem.Status.Kind] = [
-            .file: .file, .folder: .folder, .link: .symbolicLink,
-        ]
-        try await agent.stream(.keptFetch, request) { piece in
-            guard piece.kind != .more else { return try writer.append(Array(piece.data)) }
-            try writer.add(kinds[piece.kind] ?? .other, at: piece.path, mode: piece.mode, bytes: Array(piece.data))
-        }
-        try writer.finish()
     }
 }
 
@@ -202,31 +200,59 @@ struct OutputRetry: GodwitCommand {
 struct OutputRemove: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "remove",
-        abstract: "Delete kept output.",
+        abstract: "Delete the kept output, files and checkpoints of ended jobs.",
         discussion: """
-            This cannot be undone; 'godwit output fetch' saves a copy first. JSON: KeptOutputReply.
+            This frees your share of the nodes' disks, and cannot be undone; 'godwit output fetch' and 'godwit job \
+            fetch --path' save a copy first. JSON: KeptOutputReply.
 
               godwit output remove train
+              godwit output remove --all
             """
     )
 
     @Argument(help: OutputGroup.jobHelp)
-    var job: String
+    var job: String?
+
+    @Flag(help: "Delete what is kept of all your own jobs.")
+    var all = false
 
     @Flag(name: .shortAndLong, help: "Do not ask for confirmation. Without a terminal, the command never asks.")
     var yes = false
 
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
+    func validate() throws {
+        if all == (job != nil) { throw ValidationError("Name a job, or give --all") }
+    }
+
     func run(in context: CommandContext) async throws -> ExitStatus {
         if !yes {
-            try context.confirmAtTerminal("Delete the kept output of \(job)?", else: "nothing was removed")
+            let question = "Delete the kept output, files and checkpoints of \(job ?? "all your jobs")?"
+            try context.confirmAtTerminal(question, else: "nothing was removed")
         }
-        let reply = try await options.withConnection(in: context) {
-            try await $0.call(.keptDiscard, .with { $0.job = job })
+        var request = WireKeptOutputRequest()
+        request.job = job ?? ""
+        request.all = all
+        let reply = try await options.withConnection(in: context) { agent in
+            var reply = try await agent.call(.keptDiscard, request)
+            var latest = reply
+            // One call handles only the oldest entries.
+            while latest.isPartial {
+                latest = try await agent.call(.keptDiscard, request)
+                reply.outputs += latest.outputs
+                reply.files += latest.files
+                reply.checkpoints += latest.checkpoints
+                reply.warnings = latest.warnings
+            }
+            reply.isPartial = false
+            return reply
         }
         try OutputGroup.print(reply, with: options, in: context) { _ in
-            reply.outputs.map { printable("the kept output of \($0.name) is removed") }
+            let lines =
+                reply.outputs.map { "the kept output of \($0.name) is removed" }
+                + reply.files.map { "the kept files of \($0.name) are removed" }
+                + reply.checkpoints.map { "the kept checkpoint of \($0.name) is removed" }
+            return lines.isEmpty ? ["nothing was kept"] : lines.map { printable($0) }
         }
         return .success
     }

@@ -18,7 +18,7 @@ struct ProjectOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "A file, folder or pattern in the project to bring back; may be repeated. The job fails if it is "
-                + "missing, and other files are lost.",
+                + "missing. Other changed files are kept for 7 days.",
             valueName: "path"
         )
     )
@@ -65,7 +65,7 @@ struct ProjectRun {
 
     /// Brings back the results of the ended job, if it has any.
     func fetchResults(of job: WireJobSubmitReply, options: ClusterOptions, in context: CommandContext) async throws {
-        guard !project.fetchedPaths.isEmpty else { return }
+        guard !project.fetchedPaths.isEmpty else { return await mentionKeptFiles(of: job, options, in: context) }
         let results: WireJobResults
         do {
             results = try await options.results(of: job.id, in: context)
@@ -80,5 +80,20 @@ struct ProjectRun {
             return try await options.fetch(results, into: isTaken ? "\(folder)/\(results.name)" : folder, in: context)
         }
         context.diagnostics.write("godwit: \(summary)\n")
+    }
+
+    /// Says how to get the files that a run without `--fetch` has changed; the message of a failure says so too.
+    private func mentionKeptFiles(
+        of job: WireJobSubmitReply,
+        _ options: ClusterOptions,
+        in context: CommandContext
+    ) async {
+        let state = try? await options.withConnection(in: context) {
+            try await KeptFilesFetch(of: job.id, through: $0).state
+        }
+        guard state == JobState.completed.rawValue else { return }
+        context.diagnostics.write(
+            "godwit: the files that it changed are kept for 7 days; 'godwit job fetch \(job.name) --path .' gets them\n"
+        )
     }
 }

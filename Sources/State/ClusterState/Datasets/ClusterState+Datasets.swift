@@ -85,8 +85,8 @@ extension ClusterState {
             if has(.imageFacts), let image = new.image, let newest = table[name]?.newestUsable {
                 table.describe(newest.id, as: image)
             }
-        case .addDatasetOutput(let content, let id, let incarnation, let time, let image):
-            try addOutput(content, image, of: id, incarnation, to: &table, at: time)
+        case .addDatasetOutput(let content, let id, let incarnation, let time, let image, let isIncomplete):
+            try addOutput(content, image, of: id, incarnation, isIncomplete: isIncomplete, to: &table, at: time)
             acceptance.changed = [id]
         case .manageDataset(let change, let name, let user, let isAdministrator, let time):
             let events = try execute(change, on: name, in: &table, by: user, isAdministrator, at: time)
@@ -149,6 +149,7 @@ extension ClusterState {
         _ image: ImageFacts?,
         of id: JobID,
         _ incarnation: Incarnation,
+        isIncomplete: Bool?,
         to table: inout DatasetTable,
         at time: Timestamp
     ) throws(Refusal) {
@@ -159,7 +160,8 @@ extension ClusterState {
         guard !job.isInDoubt else { throw Refusal(.conflict, "A result that is in doubt makes no version.") }
         try requireAccess(of: job, to: pinned.inputs, at: time)
         // Ignore a duplicate, which an agent sends if it restarts after storing the output.
-        guard pinned.outputs.last.flatMap({ table[$0] })?.content != content else { return }
+        let previous = pinned.outputs.last.flatMap { table[$0] }
+        guard previous?.content != content || previous?.isIncomplete != isIncomplete else { return }
         let version = try table.add(
             NewDatasetVersion(content, holder: node),
             to: dataset(name, for: job.submitter, to: .write, at: time),
@@ -168,6 +170,7 @@ extension ClusterState {
             producer: (id, pinned.inputs, job.specification.allowedSites)
         )
         if has(.imageFacts), let image { table.describe(version.id, as: image) }
+        if isIncomplete == true { table.markIncomplete(version.id) }
         let event = try versionAddedEvent(version)
         auditLog.add(event.message, reason: event.reason, by: job.submitter, at: time, in: AuditSubject(job))
         jobTable.updateDatasets(of: id) { $0.outputs.append(version.id) }

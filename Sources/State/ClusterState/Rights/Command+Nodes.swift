@@ -35,6 +35,7 @@ extension Command {
         case .checkpoint(let command): command.senderRequirement
         case .copy(let command): command.senderRequirement
         case .steer(.frozen(let job, _, _, _)), .flow(.keepOutput(let job, _, _, _)): .job(job)
+        case .flow(.keepFiles(let job, _)): .job(job)
         case .flow(.warnOfOutput(let job, _, _, _)), .flow(.mirror(let job, _, _, _)): .job(job)
         case .service(.reportHealth(let job, _, _, _)): .job(job)
         case .function(.explainFailure(let job, _, _, _)): .job(job)
@@ -42,7 +43,7 @@ extension Command {
         case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
         case .migration(let command): command.senderRequirement
-        case .dataset(.addDatasetOutput(_, let job, _, _, _)), .dataset(.reportImage(let job, _)): .job(job)
+        case .dataset(.addDatasetOutput(_, let job, _, _, _, _)), .dataset(.reportImage(let job, _)): .job(job)
         case .dataset(.recordImageScan(let scan, _)): scan.job.map(SenderRequirement.job)
         case .dataset(.holdDataset(_, let node, _)): .itself(node)
         // Applying these commands ignores the tasks of other nodes.

@@ -26,7 +26,7 @@ extension Command {
         case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks), .flow(.releaseAddress): nil
         case .flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.raiseToVersion12), .flow(.expire): nil
         case .flow(.processDueRun), .flow(.finishNotification), .flow(.keepOutput): nil
-        case .flow(.warnOfOutput), .flow(.mirror): nil
+        case .flow(.warnOfOutput), .flow(.keepFiles), .flow(.mirror): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")
         case .checkpoint(.requestCheckpoint(let job, let stops, _, _)):
             .onJob(job, stops ? "Asked to checkpoint and stop" : "Asked to checkpoint")

@@ -181,6 +181,9 @@ extension JobEvent {
         if let all = job.fileWarnings, let last = all.last, reason?.code != .resultInDoubt {
             warning += all.count == 1 ? " Warning: \(last)" : " Warning (the latest of several): \(last)"
         }
+        if job.hasKeptFiles == true, kind != .completed {
+            warning += " Its files are kept for 7 days; get them with `godwit job fetch \(job.id) --path PATH`."
+        }
         return Self(
             kind,
             reason: reason,

@@ -35,6 +35,8 @@ package enum FlowCommand: SubsystemCommand {
     ///
     /// The warning is added to the job's final message.
     case warnOfOutput(job: JobID, incarnation: Incarnation, sentence: String, time: Timestamp)
+    /// A node has kept the files of the job's container, which the job's final message then mentions.
+    case keepFiles(job: JobID, time: Timestamp)
     /// Records the status of a job that runs in an external batch system, such as Slurm.
     case mirror(job: JobID, incarnation: Incarnation, status: MirrorStatus, time: Timestamp)
     /// Leases up to `count` further array tasks to a node that has just begun the task `after`.
@@ -54,7 +56,7 @@ package enum FlowCommand: SubsystemCommand {
         case finishNotification = "settleNotification"
         case processDueRun = "takeTurn"
         case cancelRange, trigger, raiseVersion, raiseToVersion11, raiseToVersion12, expire
-        case warnOfOutput, mirror
+        case warnOfOutput, mirror, keepFiles
         case leaseTasks, reportTasks, returnTasks, releaseAddress
     }
 
@@ -63,6 +65,7 @@ package enum FlowCommand: SubsystemCommand {
         case .warnOfOutput, .mirror, .cancelRange, .trigger, .raiseVersion, .restartTasks(_, _, _, _, _, .some): 10
         case .leaseTasks, .reportTasks, .returnTasks: 10
         case .expire: 10
+        case .keepFiles: 12
         case .releaseAddress: 11
         case .raiseToVersion11: 11
         case .raiseToVersion12: 12
@@ -82,7 +85,7 @@ package enum FlowCommand: SubsystemCommand {
         case .submitTogether(let first, _): first.time
         case .raiseVersion, .raiseToVersion11, .raiseToVersion12, .releaseAddress: nil
         case .leaseTasks(_, _, _, let time), .reportTasks(_, _, let time), .returnTasks(_, _, _, let time): time
-        case .expire(_, let time): time
+        case .expire(_, let time), .keepFiles(_, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
         case .restartTasks(_, _, _, _, let time, _), .processDueRun(_, _, _, let time),
             .finishNotification(_, _, _, let time),
@@ -146,6 +149,14 @@ extension JobTable {
         case .mirror(let job, let incarnation, let status, let time):
             return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.recordMirrorStatus(status, of: incarnation)
+            }
+        case .keepFiles(let job, let time):
+            return try change(job, at: time, in: cluster) { (change) throws(Refusal) in
+                // A task of a block may be reported before its start.
+                guard change.record.state.mayHaveContainer || change.record.lease != nil else {
+                    throw Refusal(.stale, "Job \(job) has no container.")
+                }
+                change.record.hasKeptFiles = true
             }
         case .keepOutput(let job, let incarnation, let sentence, let time),
             .warnOfOutput(let job, let incarnation, let sentence, let time):

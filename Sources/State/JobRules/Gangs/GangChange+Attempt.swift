@@ -54,6 +54,7 @@ extension GangChange {
     mutating func concludeAttempt() {
         let first = members[0].record
         gang.record.outputWarning = members.compactMap(\.record.outputWarning).first
+        if members.contains(where: { $0.record.hasKeptFiles == true }) { gang.record.hasKeptFiles = true }
         if members.contains(where: { $0.record.member?.isReleased == true && $0.record.firstStarted != nil }) {
             // A short program may end before the last member's start is reported.
             gang.record.firstStarted = gang.record.firstStarted ?? members.compactMap(\.record.firstStarted).min()

@@ -161,8 +161,7 @@ struct ComponentFactory: Sendable {
                     + missing + node.mounts.labels + node.kernelLimits.labels
                     + [NodeRecord.label(containerLimit: node.containerLimit)]
                     + (node.disk.map { [NodeRecord.label(disk: $0)] } ?? [])
-                    + (dependencies.fileServices.nodeFiles?.keptOutputProblem == nil
-                        ? [] : [NodeRecord.keptOutputLabel])
+                    + dependencies.fileServices.files.labels
             }
         )
         offer.gpus = node.gpus

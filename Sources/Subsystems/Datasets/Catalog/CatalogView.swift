@@ -75,7 +75,8 @@ struct CatalogView {
         wire.number = UInt32(clamping: version.id.number)
         wire.owner = state.datasets[version.id.name]?.owner.rawValue ?? ""
         wire.state = version.stateName
-        wire.message = version.withdrawalMessage ?? ""
+        let incomplete = "Its job did not complete, so it is read only by its number."
+        wire.message = version.withdrawalMessage ?? (version.isIncomplete == true ? incomplete : "")
         wire.invalidSinceUnixSeconds = version.withdrawal?.time.seconds ?? 0
         wire.creator = version.creator.rawValue
         wire.createdUnixSeconds = version.created.seconds
@@ -140,7 +141,7 @@ extension DatasetVersion {
     fileprivate var stateName: String {
         if isWithdrawn { return "withdrawn" }
         if removed != nil { return "removed" }
-        return withdrawal == nil ? "valid" : "invalid"
+        return withdrawal != nil ? "invalid" : isIncomplete == true ? "incomplete" : "valid"
     }
 }
 

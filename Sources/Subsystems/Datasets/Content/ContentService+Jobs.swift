@@ -81,7 +81,7 @@ extension ContentService: DatasetSupplier {
         return mounts
     }
 
-    package func storeDataset(_ folder: String, of key: ContainerKey) async throws {
+    package func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) async throws {
         let job = try await files.record(key.job)
         guard let name = job.specification.outputDataset else { return }
         let manifest = try await withCancellationCheck { check in
@@ -94,13 +94,15 @@ extension ContentService: DatasetSupplier {
         let content = DatasetContent(manifest)
         let tree = store.entry(manifest.digest, of: name).treePath
         let image = await onThread { StoredLayout(manifest, in: tree) }?.facts(writtenBy: job.specification)
+        let mayMark = await replica.state.mayUse(.keptFiles)
         try await files.retryingDuringElections {
             let command = DatasetCommand.addDatasetOutput(
                 content,
                 job: key.job,
                 incarnation: key.incarnation,
                 time: now(),
-                image: image
+                image: image,
+                isIncomplete: mayMark && !isComplete ? true : nil
             )
             do {
                 if let refusal = try await replica.propose(.dataset(command)).refusal { throw refusal }

@@ -26,6 +26,8 @@ extension ContentService: Service {
         var writtenMetadata: [ContentStore.Entry: DatasetSidecar] = [:]
         /// How many copies here are damaged and have no replacement.
         var damagedCount = 0
+        /// The versions that the job of each of this node's kept files has used.
+        var versionsOfKeptFiles: [String: [DatasetVersionID]] = [:]
     }
 
     private static let fetchLimit = 4
@@ -93,7 +95,9 @@ extension ContentService: Service {
         tickets.withLock { $0 = $0.mapValues { $0.filter { $0.expires > .now } }.filter { !$1.isEmpty } }
         var pause: Duration?
         do {
+            let mustRetry = try await purgeKeptFiles()
             pause = try await collectGarbage(evictingDownTo: store.cacheLimit)
+            if mustRetry { pause = min(pause ?? Self.leaderRetryDelay, Self.leaderRetryDelay) }
             reconcileState.withLock { $0.hasFailed = false }
         } catch {
             // Log no path, because it may contain a sensitive file name.

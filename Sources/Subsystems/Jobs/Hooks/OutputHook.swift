@@ -4,7 +4,7 @@ import ResourceSamples
 
 import class Containers.WritePermit
 
-/// Stores a job's output when its last container has ended.
+/// Stores a job's output when its last container has ended, and keeps the files of a job that does not complete.
 struct OutputHook: JobHook {
     let host: any ContainerHost
 
@@ -18,80 +18,65 @@ struct OutputHook: JobHook {
         lastSample: CgroupSample?,
         in context: HookContext
     ) async -> [Command] {
+        let ended = context.now()
+        guard let record = await record(of: key, in: context) else { return [] }
+        let report = await store(key, of: record, after: exit, at: ended, in: context)
+        // The agent is stopping, and the next one stores the output from the layer.
+        if Task.isCancelled { return [] }
         let state = await context.newestState
-        let node = context.node
-        let now = context.now
-        guard let record = state.job(key.job), record.specification.files.hasOutput, !record.role.returnsResult,
-            record.incarnation == key.incarnation, record.node == node, record.isFinalExit(with: exit)
-        else { return [] }
-        let isDataset = record.specification.outputDataset != nil
-        // A dataset version must be complete, so by default it is stored only after a successful exit. In a multi-node
-        // job (gang), only the first member writes the version.
-        let output = record.specification.files.output
-        let isWanted = output?.isAlwaysStored == true || exit.isSuccess && record.state != .stopping
-        if isDataset, !isWanted || record.member?.number ?? 0 > 0 { return [] }
-        let place = record.outputLocation + (record.specification.outputFolder == nil ? "" : " of node \(node)")
-        let permit = context.writePermit(for: key)
-        let storeTask = Task(name: "job.output") {
-            await permit.run { await host.storeOutput(of: key, for: record, under: state.securityContext(of: record)) }
+        let outcome = report.map { OutputOutcome($0, of: record, key, enforcesStageOut: state.mayUse(.keptFiles)) }
+        var kept: KeptFiles?
+        // Read the record again, since storing may take hours.
+        if let newest = await self.record(of: key, in: context),
+            newest.datasets?.inputs.contains(where: { state.datasets[$0]?.withdrawal != nil }) != true,
+            let scope = newest.filesToKeep(after: exit, lacksOutput: outcome?.failsJob == true, at: ended)
+        {
+            kept = await host.keepFiles(of: key, for: newest, scope, near: outcome?.missingRequired.first)
         }
-        // A job that was cancelled before its end still gets its output.
-        if record.state != .stopping { context.container?.abandonOutput = { storeTask.cancel() } }
-        let stored = await withTaskCancellationHandler(
-            operation: { await storeTask.value },
-            onCancel: { storeTask.cancel() }
-        )
-        guard var report = stored else { return [] }
-        if record.specification.allowedSites != nil || record.specification.datasets != nil {
-            report = report.redactingPaths
-        }
-        func note(_ event: JobEvent) -> Command { .recordEvent(event, of: key.job, at: now()) }
-        var commands = [Command]()
-        var warnings = [String]()
-        if let reason = report.failure {
-            let retryHint = output == nil || isDataset ? "" : "`godwit output retry \(key)` stores it, "
-            let consequence =
-                report.isKept
-                ? "Node \(node) keeps it: \(retryHint)`godwit output fetch \(key)` copies it."
-                : "It is lost."
-            warnings.append(
-                "Its output was not stored in \(place): \(reason)\(reason.hasSuffix(".") ? "" : ".") \(consequence)"
-            )
-        } else if output == nil {
-            commands.append(note(.outputStaged(report.staging)))
-        } else if !report.isEmpty {
-            commands.append(note(.outputStored(in: place)))
-        }
-        // In most gangs only the first member writes results.
-        let missing = record.member?.number ?? 0 == 0 ? report.missingPaths : []
-        let missingRequired = missing.filter { output?.requiredPaths?.contains($0) == true }
-        let missingOptional = missing.filter { !missingRequired.contains($0) }
-        if !missingRequired.isEmpty {
-            warnings.append("It wrote nothing at \(pathList(missingRequired)), which is required.")
-            warnings.append("Files at paths that were not named are lost; check the spelling, and run it again.")
-        }
-        if !missingOptional.isEmpty { warnings.append("It wrote nothing at \(pathList(missingOptional)).") }
-        let sentence = (warnings + report.warnings).joined(separator: " ")
-        guard !sentence.isEmpty else { return commands }
-        let job = key.job
-        let incarnation = key.incarnation
-        let failsJob = report.failure != nil || !missingRequired.isEmpty
-        let warning = Command.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: now()))
-        if state.versionRefusal(to: warning) == nil {
-            commands.append(warning)
-        } else if !failsJob {
-            commands.append(note(JobEvent(.warned, sentence)))
-        }
-        if failsJob {
-            commands.append(.flow(.keepOutput(job: job, incarnation: incarnation, sentence: sentence, time: now())))
+        let time = context.now()
+        var commands = outcome?.commands(nearby: kept?.nearby ?? [], in: state, at: time) ?? []
+        if kept != nil, case let command = Command.flow(.keepFiles(job: key.job, time: time)),
+            state.versionRefusal(to: command) == nil
+        {
+            commands.append(command)
         }
         return commands
     }
 
-    /// Lists the first paths only, because the text is stored in the job's record.
-    private func pathList(_ paths: [String]) -> String {
-        paths.prefix(3).map { $0.prefix(200) }.joined(separator: ", ")
-            + (paths.count > 3 ? " and \(paths.count - 3) more" : "")
+    /// The job's record, unless the job has gone on without this container.
+    private func record(of key: ContainerKey, in context: HookContext) async -> JobRecord? {
+        guard let record = await context.newestState.job(key.job), !record.role.returnsResult else { return nil }
+        let isCurrent = record.incarnation == key.incarnation && record.node == context.node
+        return isCurrent && record.state.mayHaveContainer || record.lease?.incarnation == key.incarnation ? record : nil
+    }
+
+    /// Stores the output; nil if none is due.
+    private func store(
+        _ key: ContainerKey,
+        of record: JobRecord,
+        after exit: ContainerExit,
+        at time: Timestamp,
+        in context: HookContext
+    ) async -> OutputReport? {
+        guard record.specification.files.hasOutput, record.isFinalExit(with: exit) else { return nil }
+        let hasFinished = record.hasFinishedWork(with: exit, at: time)
+        // By default a dataset version is stored only after a successful exit. In a multi-node job (gang), only the
+        // first member writes the version.
+        let isWanted = record.specification.files.output?.isAlwaysStored == true || hasFinished
+        if record.specification.outputDataset != nil, !isWanted || record.member?.number ?? 0 > 0 { return nil }
+        let securityContext = await context.newestState.securityContext(of: record)
+        let permit = context.writePermit(for: key)
+        let storeTask = Task(name: "job.output") {
+            await permit.run {
+                await host.storeOutput(of: key, for: record, hasFinished: hasFinished, under: securityContext)
+            }
+        }
+        // A job that was cancelled before its end still gets its output.
+        if record.state != .stopping { context.container?.abandonOutput = { storeTask.cancel() } }
+        return await withTaskCancellationHandler(
+            operation: { await storeTask.value },
+            onCancel: { storeTask.cancel() }
+        )
     }
 }
 

@@ -127,6 +127,8 @@ package typealias ContainerInputs = (files: [ContainerFile], environment: [JobSp
 package struct OutputReport: Sendable {
     /// The entries of `output.paths` that selected nothing.
     var missingPaths: [String] = []
+    /// Why something was left out of the output, one sentence each.
+    var omissions: [String] = []
     /// Other deviations from what the job asked for, one sentence each.
     var warnings: [String] = []
     /// The files that `stageOut` has stored.
@@ -135,8 +137,8 @@ package struct OutputReport: Sendable {
     var failure: String?
     /// Whether the node keeps the output that could not be stored.
     var isKept = false
-    /// Whether there was nothing to store in a dataset with `output.always`.
-    var isEmpty = false
+    /// Whether a dataset got no version, because there was nothing to store or something was missing.
+    var isWithheld = false
 
     /// A report of complete success.
     package init() {}
@@ -220,8 +222,16 @@ package protocol ContainerHost: Sendable {
     func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
+        hasFinished: Bool,
         under securityContext: SecurityContext?
     ) async -> OutputReport
+    /// Keeps what an ended container has written in its own file system; nil if that is nothing. Safe to repeat.
+    func keepFiles(
+        of key: ContainerKey,
+        for job: JobRecord,
+        _ scope: KeptFiles.Scope,
+        near missingPath: String?
+    ) async -> KeptFiles?
     /// Removes an ended container and its files, except for the job's logs.
     func remove(_ key: ContainerKey) async throws
     /// Deletes the logs of a job that the cluster no longer records.
@@ -267,6 +277,13 @@ extension ContainerHost {
     package var network: (any NetworkHost)? { self as? any NetworkHost }
     /// A host has no batch system by default.
     package var mirroring: Mirroring? { nil }
+    /// Keeps nothing, for a host whose containers have no files.
+    package func keepFiles(
+        of key: ContainerKey,
+        for job: JobRecord,
+        _ scope: KeptFiles.Scope,
+        near missingPath: String?
+    ) async -> KeptFiles? { nil }
     /// Does nothing, for a host whose starts cannot block.
     package func disableBlockedStart(of key: ContainerKey) async {}
     /// Applies the share as an ordinary memory limit.

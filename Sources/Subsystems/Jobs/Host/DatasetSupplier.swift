@@ -13,5 +13,7 @@ package protocol DatasetSupplier: Sendable {
     /// The files of a build's dataset, which this node has already downloaded.
     func buildSource(of job: JobID) async throws -> (manifest: Manifest, folder: String)
     /// Stores a local folder as a version of the job's `output.dataset`; may be repeated.
-    func storeDataset(_ folder: String, of key: ContainerKey) async throws
+    ///
+    /// Only a complete version becomes the newest.
+    func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) async throws
 }

@@ -148,6 +148,28 @@ struct MirrorFolder: Sendable {
         }
     }
 
+    /// Copies the working folder without its secrets, and returns `target`; nil if the folder is empty.
+    ///
+    /// A folder that would take more than half of the free space is set aside instead.
+    func copyFiles(withholding secrets: [String], to target: String) throws -> String? {
+        guard FileSystem.exists(workingDirectory) else { return nil }
+        for secret in secrets { try FileSystem.removeAll(workingDirectory + secret) }
+        guard try !FileSystem.list(workingDirectory, limit: 1).isEmpty else { return nil }
+        do {
+            _ = StorableTree(changing: workingDirectory)
+            try FileSystem.createFolder(target, mode: 0o700)
+            let size = try FileSystem.tree(at: workingDirectory).reduce(ByteCount.zero) { $0 + $1.status.size }
+            guard try size + size < FileSystem.space(at: target).available else {
+                throw ContainerError(.diskFull, "The working folder is too large to keep.", remedy: "")
+            }
+            try Self.copy(workingDirectory, to: target)
+            return target
+        } catch {
+            try FileSystem.move(workingDirectory, to: "\(path).unstored")
+            throw error
+        }
+    }
+
     /// Copies the job's stdout and stderr, appending the batch system's messages to stderr.
     func copyStreams(to target: String) throws {
         let names = JobOutput.streamNames

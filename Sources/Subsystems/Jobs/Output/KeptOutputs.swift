@@ -15,7 +15,7 @@ import struct Containers.ContainerError
 /// Each container's output is a folder with a JSON description beside it, because the output may outlast the job's
 /// record.
 ///
-/// The results of function calls are stored the same way, in a separate folder.
+/// The results of function calls and the kept files of jobs are stored the same way, in separate folders.
 package struct KeptOutputs: Sendable {
     /// How long the result of a direct call is kept.
     package static let resultRetention = Duration.seconds(86400)
@@ -24,6 +24,7 @@ package struct KeptOutputs: Sendable {
     private let stateFolder: String
     private var root: String { stateFolder + "/kept-output" }
     private var resultsRoot: String { stateFolder + "/results" }
+    private var filesRoot: String { stateFolder + "/kept-files" }
 
     package init(stateFolder: String) { self.stateFolder = stateFolder }
 
@@ -32,6 +33,12 @@ package struct KeptOutputs: Sendable {
 
     /// The identifiers of the results of calls.
     package var resultIDs: [String] { ids(in: resultsRoot) }
+
+    /// The identifiers of the kept files of jobs.
+    package var filesIDs: [String] { ids(in: filesRoot) }
+
+    /// Whether this node keeps output or files; it reads only a few names.
+    package var hasKeptWork: Bool { !ids.isEmpty || (try? FileSystem.list(filesRoot, limit: 1))?.isEmpty == false }
 
     /// The identifier of a call's result.
     package static func id(ofResultOf call: JobID) -> String { resultPrefix + call.rawValue }
@@ -46,7 +53,8 @@ package struct KeptOutputs: Sendable {
         guard FolderTransfer.isSafeName(id), !id.hasSuffix(".json") else {
             throw RPCFailure(.invalid, "this is not an ID of kept output; `godwit output list` shows them")
         }
-        return "\(id.hasPrefix(Self.resultPrefix) ? resultsRoot : root)/\(id)"
+        return
+            "\(id.hasPrefix(Self.resultPrefix) ? resultsRoot : id.hasPrefix(Self.filesPrefix) ? filesRoot : root)/\(id)"
     }
 
     /// Describes a kept output; release 0.4.0 wrote no description, so one is derived from the folder.
@@ -54,12 +62,13 @@ package struct KeptOutputs: Sendable {
         let path = try folder(of: id)
         var kept = (try? WireKeptOutput(jsonString: FileSystem.readText(path + ".json"))) ?? WireKeptOutput()
         if kept.id != id, let dash = id.lastIndex(of: "-") {
-            kept.job = String(id[..<dash])
+            kept.job = String(id[..<dash].trimmingPrefix(Self.filesPrefix))
             kept.incarnation = UInt32(id[dash...].dropFirst()) ?? 0
             kept.sizeBytes = Self.size(of: path)
             kept.keptUnixSeconds = FileSystem.status(path)?.modified.seconds ?? 0
         }
         kept.id = id
+        if kept.isFiles { kept.expiresUnixSeconds = kept.keptUnixSeconds + JobFiles.retention.inSeconds }
         return kept
     }
 
@@ -115,6 +124,19 @@ package struct KeptOutputs: Sendable {
         }
     }
 
+    /// Deletes the kept files whose time is over, and descriptions whose folder has never arrived.
+    package func expireFiles(now: Timestamp) async {
+        let expired = await onThread {
+            let names = (try? FileSystem.list(filesRoot)) ?? []
+            return Set(names.map { $0.hasSuffix(".json") ? String($0.dropLast(5)) : $0 }).filter { id in
+                (try? description(of: id)).map { $0.expiresUnixSeconds < now.seconds } == true
+            }
+        }
+        for id in expired where !Task.isCancelled {
+            await bestEffort("remove expired files", of: id) { try await discard(id) }
+        }
+    }
+
     /// Deletes a kept output, if it exists.
     package func discard(_ id: String) async throws {
         let path = try folder(of: id)
@@ -129,11 +151,12 @@ package struct KeptOutputs: Sendable {
 
     // MARK: Transfer
 
-    /// Streams a kept output as a folder that is named after its ID.
+    /// Streams a kept output, or the path in kept files that the order names, under the name of its ID.
     package func send(_ order: WireKeptOutputOrder, _ emit: (WireKeptOutputPiece) async throws -> Void) async throws {
         let id = order.id
-        let path = try folder(of: order.id)
-        guard FileSystem.exists(path) else { throw RPCFailure(.notFound, "the output \(id) is not kept here") }
+        let whole = try folder(of: order.id)
+        guard FileSystem.exists(whole) else { throw RPCFailure(.notFound, "the output \(id) is not kept here") }
+        let path = order.path.isEmpty ? whole : try await tryOnThread { try location(of: order.path, in: id) }
         // Releases up to 0.5.0 kept output with names that are not UTF-8, which cannot be sent.
         _ = await onThread { StorableTree(changing: path) }
         for entry in try await tryOnThread({ try FileSystem.tree(at: path) })
@@ -157,7 +180,7 @@ package struct KeptOutputs: Sendable {
         }
     }
 
-    /// Moves all kept output from another node to this one.
+    /// Moves all kept output and files from another node to this one.
     ///
     /// `check` throws if the other node is not entitled to hold an output, and otherwise returns the free-space check
     /// for its transfer. Output that does not fit stays on the other node, and the rest is still moved.
@@ -168,7 +191,10 @@ package struct KeptOutputs: Sendable {
         through link: any PeerLink,
         check: (WireKeptOutput) async throws -> (@Sendable () async throws -> Void)?
     ) async throws -> String? {
-        let order = WireKeptOutputOrder.with { $0.withResults = true }
+        let order = WireKeptOutputOrder.with {
+            $0.withResults = true
+            $0.withFiles = true
+        }
         var skippedIDs = Set<String>()
         var reason = String?.none
         // Each reply lists only the oldest outputs, so ask again until none is left to move.

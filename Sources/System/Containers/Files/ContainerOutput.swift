@@ -7,24 +7,90 @@ internal import LinuxSystem
 /// Output is stored in two steps. This type moves the selected files into a folder of the agent, so that they outlive
 /// the container. ``UserFiles`` then copies them to their destination.
 package struct ContainerOutput: Sendable {
+    /// The most entries that are added in place of symbolic links, since many links may lead to one large folder.
+    private static let linkedEntryLimit = 100_000
+
     let folder: ContainerFolder
+
+    private var planFile: String { folder.path + "/output-plan.json" }
+
+    /// The plan of an earlier call of `moveFiles`.
+    var savedPlan: OutputPlan? {
+        get throws {
+            guard let bytes = try? FileSystem.read(planFile, limit: 1 << 30) else { return nil }
+            return try JSONDecoder().decode(OutputPlan.self, from: Data(bytes))
+        }
+    }
 
     /// Moves the files that match `paths` into `target`, which must be on the same file system; idempotent.
     ///
     /// The files at `secrets` are deleted first, so that no pattern selects them. If `staging` is given, it replaces
-    /// `paths`.
+    /// `paths`. With `replacingLinks`, a symbolic link to something that the job has written becomes that file or folder.
     package func moveFiles(
         _ paths: [String],
         prefix: String? = nil,
         withholding secrets: [String],
         to target: String,
-        staging: [StagedOutput]? = nil
+        staging: [StagedOutput]? = nil,
+        replacingLinks: Bool = false
     ) throws -> OutputPlan {
+        let resolve = try resolver()
+        let plan: OutputPlan
+        if let saved = try savedPlan {
+            plan = saved
+        } else {
+            ApptainerRoot.strip(folder)
+            try removeFiles(at: secrets)
+            plan =
+                try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
+                ?? OutputPlan(paths: paths, prefix: prefix, layer: folder.upper, resolve: resolve)
+            if replacingLinks { try replaceLinks(in: plan, resolve) }
+            // Save the plan, because a retry would not find the files that have already been moved. Ignore a failure,
+            // so that the output is stored even if the disk is full.
+            bestEffort("save the output plan") {
+                try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: planFile, mode: 0o600)
+            }
+        }
+        for item in plan.items where FileSystem.status(folder.upper + item.source) != nil {
+            let place = "\(target)/\(item.name)"
+            guard FileSystem.status(place) == nil else { continue }
+            try FileSystem.createFolder(FileSystem.parent(of: place))
+            try FileSystem.move(folder.upper + item.source, to: place)
+        }
+        return plan
+    }
+
+    /// Returns the files that `moveFiles` has taken to their places in the layer, so that the layer is whole again.
+    ///
+    /// With `asLinks` they also stay in `target`.
+    package func putBack(_ plan: OutputPlan, from target: String, asLinks: Bool) throws {
+        for item in plan.items {
+            let moved = "\(target)/\(item.name)"
+            let place = folder.upper + item.source
+            guard FileSystem.status(moved) != nil, FileSystem.status(place) == nil else { continue }
+            if asLinks {
+                try Self.link(FileSystem.tree(at: moved), of: moved, to: place)
+            } else {
+                try FileSystem.move(moved, to: place, durably: false)
+            }
+        }
+    }
+
+    /// Deletes the regular files at these paths of the container from the layer.
+    func removeFiles(at paths: [String]) throws {
+        guard !paths.isEmpty else { return }
+        for path in try paths.compactMap(resolver()) where FileSystem.status(folder.upper + path)?.kind == .file {
+            try FileSystem.removeAll(folder.upper + path)
+        }
+    }
+
+    /// Returns a function that follows the container's links, and gives nil for what is not in the layer.
+    func resolver() throws -> (String) throws -> String? {
         // After a reboot the overlay is not mounted, and only the writable layer remains.
         let root = try Mounts.isMountPoint(folder.rootMount) ? folder.rootMount : folder.upper
         // A resolved path contains no symlinks, and the container has no process left that could create a symlink.
         let files = ContainerFiles(root: root, mounts: [], user: .init(uid: 0, gid: 0))
-        func resolve(_ path: String) throws -> String? {
+        return { path in
             guard let inner = files.hostPath(of: path)?.dropFirst(root.count),
                 [.file, .folder].contains(FileSystem.status(folder.upper + inner)?.kind),
                 try PathDescriptor(folder.upper + inner).realPath
@@ -32,29 +98,48 @@ package struct ContainerOutput: Sendable {
             else { return nil }
             return String(inner)
         }
-        // Save the plan, because a retry would not find the files that have already been moved.
-        let saved = folder.path + "/output-plan.json"
-        let plan: OutputPlan
-        if let bytes = try? FileSystem.read(saved, limit: 1 << 30) {
-            plan = try JSONDecoder().decode(OutputPlan.self, from: Data(bytes))
-        } else {
-            ApptainerRoot.strip(folder)
-            for secret in try secrets.compactMap(resolve) where FileSystem.status(folder.upper + secret)?.kind == .file
-            {
-                try FileSystem.removeAll(folder.upper + secret)
-            }
-            plan =
-                try staging.map { try OutputPlan(staging: $0, layer: folder.upper, resolve: resolve) }
-                ?? OutputPlan(paths: paths, prefix: prefix, layer: folder.upper, resolve: resolve)
-            // Ignore a failure, so that the output is stored even if the disk is too full to save the plan.
-            bestEffort("save the output plan") {
-                try FileSystem.writeAtomically([UInt8](JSONEncoder().encode(plan)), to: saved, mode: 0o600)
+    }
+
+    /// Replaces links with hard links to their targets.
+    ///
+    /// A target in the image is not read, because the image may be the node's own file system.
+    private func replaceLinks(in plan: OutputPlan, _ resolve: (String) throws -> String?) throws {
+        var links = plan.items.flatMap { item in
+            ((try? FileSystem.tree(at: folder.upper + item.source)) ?? [])
+                .filter { $0.status.kind == .symbolicLink }.map { item.source + $0.path }
+        }
+        var remaining = Self.linkedEntryLimit
+        // Files come first, so that a linked folder has them already. A folder may bring further links, which stay.
+        for kind in [FileSystem.Status.Kind.file, .folder] {
+            links = try links.filter { link in
+                guard let source = try resolve(link), FileSystem.status(folder.upper + source)?.kind == kind,
+                    !link.utf8.starts(with: (source + "/").utf8), remaining > 0,
+                    let entries = try? FileSystem.tree(at: folder.upper + source)
+                else { return true }
+                remaining -= kind == .folder ? entries.count : 0
+                guard remaining >= 0 else { return true }
+                // Build it beside the layer, so that a failure leaves the link and no part of a folder.
+                let copy = folder.path + "/layer/linked"
+                try FileSystem.removeAll(copy)
+                try Self.link(entries, of: folder.upper + source, to: copy)
+                try FileSystem.removeAll(folder.upper + link)
+                try FileSystem.move(copy, to: folder.upper + link, durably: false)
+                return false
             }
         }
-        for item in plan.items where FileSystem.status(folder.upper + item.source) != nil {
-            try FileSystem.createFolder(FileSystem.parent(of: "\(target)/\(item.name)"))
-            try FileSystem.move(folder.upper + item.source, to: "\(target)/\(item.name)")
+    }
+
+    /// Makes a second tree that shares its files with the first.
+    private static func link(_ entries: [FileSystem.TreeEntry], of source: String, to target: String) throws {
+        for entry in entries {
+            switch entry.status.kind {
+            case .folder: try FileSystem.createFolder(target + entry.path)
+            case .file, .symbolicLink:
+                guard FileSystem.hardLink(target + entry.path, to: source + entry.path) else {
+                    throw SystemError.last("link", target + entry.path)
+                }
+            case .other: break
+            }
         }
-        return plan
     }
 }

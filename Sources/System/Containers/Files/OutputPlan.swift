@@ -30,6 +30,8 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     package private(set) var missing: [String] = []
     /// Warnings for the user, such as that a file had to be renamed.
     package private(set) var warnings: [String] = []
+    /// Why files that a pattern selects may be missing from the plan, one sentence each.
+    package private(set) var omissions: [String]?
 
     /// The maximum number of directory entries to compare with one pattern.
     private static let visitLimit = 1 << 20
@@ -105,15 +107,22 @@ package struct OutputPlan: Sendable, Codable, Equatable {
     /// Otherwise one socket or one name in Latin-1 would cost the user all results.
     package mutating func makeStorable(_ folder: String) {
         let tree = StorableTree(changing: folder)
-        if let first = tree.renamed.first {
-            warnings.append(
-                "Names that are not UTF-8 are escaped, as in \(first.prefix(200)) (\(tree.renamed.count) in all)."
-            )
-        }
+        warnOfEscaped(tree.renamed)
         if let first = tree.removed.first {
             warnings.append(
                 "Pipes and sockets are left out, such as \(first.prefix(200)) (\(tree.removed.count) in all)."
             )
+        }
+    }
+
+    private mutating func warnOfEscaped(_ paths: [String]) {
+        guard let first = paths.first else { return }
+        warnings.append("Names that are not UTF-8 are escaped, as in \(first.prefix(200)) (\(paths.count) in all).")
+    }
+
+    private mutating func addOmission(_ sentence: String) {
+        if omissions?.contains(sentence) != true, omissions?.count ?? 0 < 3 {
+            omissions = (omissions ?? []) + [sentence]
         }
     }
 
@@ -126,18 +135,23 @@ package struct OutputPlan: Sendable, Codable, Equatable {
         var found = [String]()
         var pendingFolders = [(folder: "", positions: Set([0]))]
         var visits = 0
-        var unreadable: String?
+        var escaped = [String]()
         while case (let folder, var positions)? = pendingFolders.popLast() {
             for position in pattern.indices.dropLast() where pattern[position] == "**" && positions.contains(position) {
                 positions.insert(position + 1)
             }
-            let names = try FileSystem.list("\(root)/\(folder)")
-            for name in names {
-                let matchedPositions = positions.filter { unsafe fnmatch(pattern[$0], name, FNM_PERIOD) == 0 }
+            func matching(_ name: String) -> Set<Int> {
+                positions.filter { unsafe fnmatch(pattern[$0], name, FNM_PERIOD) == 0 }
+            }
+            // A name that is not UTF-8 is matched as it is, and stored under its escaped form.
+            let names = try StorableTree.list("\(root)/\(folder)") { !matching($0).isEmpty }
+            for (original, name) in names {
+                let matchedPositions = matching(original)
                 guard !matchedPositions.isEmpty else { continue }
+                if name != original { escaped.append(folder + name) }
                 let kind = FileSystem.status("\(root)/\(folder)\(name)")?.kind
                 if kind == nil {
-                    unreadable = folder + name
+                    addOmission("A file that cannot be read is left out: \((folder + name).prefix(200)).")
                 } else if matchedPositions.contains(pattern.count - 1) {
                     // Skip whiteouts, the devices with which overlayfs marks deleted files.
                     if kind != .other { found.append(folder + name) }
@@ -149,13 +163,11 @@ package struct OutputPlan: Sendable, Codable, Equatable {
             }
             visits += names.count
             if visits > Self.visitLimit {
-                warnings.append("The search for a pattern stopped after a million files; name their folder instead.")
+                addOmission("The search for a pattern stopped after a million files; name their folder instead.")
                 break
             }
         }
-        if let unreadable {
-            warnings.append("Names that are not UTF-8 are left out, such as \(unreadable.prefix(200)).")
-        }
+        warnOfEscaped(escaped)
         return found.sorted()
     }
 

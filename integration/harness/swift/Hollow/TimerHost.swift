@@ -102,7 +102,12 @@ final class TimerHost: NetworkHost {
     func firstMissingPath(of paths: [String]) -> String? { nil }
     func image(for plan: ContainerPlan) -> PreparedImage? { nil }
     func fetchInputs(for plan: ContainerPlan) -> ContainerInputs { ([], plan.specification.environment) }
-    func storeOutput(of key: ContainerKey, for job: JobRecord, under: SecurityContext?) -> OutputReport { .init() }
+    func storeOutput(
+        of key: ContainerKey,
+        for job: JobRecord,
+        hasFinished: Bool,
+        under: SecurityContext?
+    ) -> OutputReport { .init() }
     func deleteJobData(_ job: JobID) {}
     func jobsWithImages() -> [JobID] { [] }
     func releaseImages(of jobs: [JobID]) {}

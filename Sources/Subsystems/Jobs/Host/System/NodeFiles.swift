@@ -53,13 +53,13 @@ package struct NodeFiles: Sendable {
         return "Output that could not be stored is kept here (\(count)). See `godwit output list`."
     }
 
-    /// Lists the folders on the state disk with a user's kept output, and the images, inputs and checkpoints of `jobs`.
+    /// Lists the folders on the state disk with what a user keeps, and the images, inputs and checkpoints of `jobs`.
     ///
     /// Some of them may not exist. The call blocks its thread.
     package func folders(of user: UserID, jobs: [JobID]) -> [String] {
         let state = stateFolder
         let kept = keptOutputs
-        let userOutputIDs = (kept.ids + kept.resultIDs).filter {
+        let userOutputIDs = (kept.ids + kept.resultIDs + kept.filesIDs).filter {
             (try? kept.description(of: $0))?.user == user.rawValue
         }
         let images = Set(jobs.flatMap(jobImages.keys)).flatMap(self.images.folders)

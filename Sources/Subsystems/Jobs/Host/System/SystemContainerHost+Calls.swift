@@ -23,6 +23,9 @@ extension SystemContainerHost: CallHost {
         if let path = plan.missing.first(where: { files.output?.requiredPaths?.contains($0) == true }) {
             throw ContainerError(.settingInvalid, "It wrote nothing at \(path), which is required.", remedy: "")
         }
+        guard plan.omissions == nil else {
+            throw ContainerError(.settingInvalid, "Not all files of `output.paths` could be collected.", remedy: "")
+        }
         let result = paths.isEmpty ? "\(folder)/\(FunctionCall.outputFolder.split(separator: "/").last ?? "")" : folder
         var report = OutputReport()
         report.warnings = plan.warnings

@@ -53,100 +53,115 @@ extension SystemContainerHost {
     func outputFolder(of key: ContainerKey) -> String { "\(runtime.configuration.stateFolder)/output/\(key)" }
 
     /// Stores a container's output; after a failure it is moved to ``NodeFiles/keptOutputs`` for a retry.
+    ///
+    /// Unless all went well, the output is also in the layer afterwards, so that it is among the job's kept files.
     package func storeOutput(
         of key: ContainerKey,
         for job: JobRecord,
+        hasFinished: Bool,
         under securityContext: SecurityContext?
     ) async -> OutputReport {
         var report = OutputReport()
         guard case let files = job.specification.files, files.hasOutput else { return report }
         let folder = outputFolder(of: key)
-        let names = job.outputSubfolders
         let id = "\(key)"
         let keptOutputs = nodeFiles.keptOutputs
+        let layer = layer(of: key, for: job)
+        var plan: OutputPlan?
         do {
             try FileSystem.createFolder(folder, mode: 0o700)
-            // The agent may have moved the output to `keptOutputs` before a restart. Take it back and try again.
+            // The agent may have kept the output or the files before a restart. Take them back and try again.
             if case let kept = try keptOutputs.folder(of: id), FileSystem.exists(kept) {
                 try FileSystem.move(kept, to: folder)
                 try await keptOutputs.discard(id)
             }
+            try await takeBackFiles(of: key, into: layer)
             // The only output of a task in a reused container is its stdout and stderr.
-            let reusedLogFolder = reusedLogs(of: key)?.folder
-            let plan = reusedLogFolder == nil ? try await extractFiles(files.outputPaths, of: key, for: job) : nil
+            if reusedLogs(of: key) == nil { plan = try await extractFiles(files.outputPaths, of: key, for: job) }
             report.missingPaths = plan?.missing ?? []
             report.warnings = plan?.warnings ?? []
-            // Check the file servers first, because a copy that hangs holds a thread until they answer.
-            let stageOutPaths = files.stagedNodePaths.filter(\.isWritten).map(\.path)
-            try await waitUntilResponsive(stageOutPaths + [job.specification.outputFolder].compactMap(\.self), for: job)
-            var links: [String] = []
-            if let output = files.output {
-                if let mirrored = mirrorFolder(of: key, for: job) {
-                    try await tryOnThread { try mirrored.copyStreams(to: folder) }
-                } else if job.specification.outputDataset == nil {
-                    if let streamWarning = try await writeStreams(of: key, for: job, into: folder) {
-                        report.warnings.append(streamWarning)
-                    }
-                }
-                switch output.destination {
-                case .folder(let path):
-                    _ = try await copying(to: [path], for: job) { [runtime] in
-                        try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
-                    }
-                case .dataset:
-                    report.isEmpty = try output.isAlwaysStored == true && FileSystem.list(folder).isEmpty
-                    if report.isEmpty { break }
-                    // Refuse an incomplete version, because other jobs would read it at once.
-                    let lacksRequired = output.requiredPaths?.contains(where: report.missingPaths.contains) == true
-                    guard !lacksRequired || output.isAlwaysStored == true, try !FileSystem.list(folder).isEmpty else {
-                        throw ContainerError(.settingInvalid, "Files of `output.paths` are missing.", remedy: "")
-                    }
-                    try await datasets.storeDataset(folder, of: key)
-                case .storage(let place):
-                    links = try await supplier.store(
-                        folder,
-                        at: place.appending(names.joined(separator: "/")),
-                        for: key.job
-                    )
-                }
-                if let warning = await supplier.leftoverWarning(for: job, beside: folder) {
-                    report.warnings.append(warning)
-                }
-            } else {
-                report.staging = try await copying(to: stageOutPaths, for: job) { [supplier] in
-                    try await supplier.stageOut(plan?.staged ?? [], from: folder, for: key.job)
-                }
-                links = report.staging.skippedLinks
-            }
-            if let first = links.first {
-                report.warnings.append(
-                    "Storage cannot hold links, such as \(first.prefix(200)) (\(links.count) are left out)."
-                )
-            }
+            report.omissions = plan?.omissions ?? []
+            try await deliverOutput(of: key, for: job, plan, hasFinished, securityContext, &report)
         } catch {
             // If a newer attempt of the job exists, do not keep this output; it is removed with the container.
             if WritePermit.current?.isSuperseded == true { return report }
-            let reason = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
-            let description = WireKeptOutput.with {
-                $0.id = id
-                $0.job = key.job.rawValue
-                $0.incarnation = key.incarnation.rawValue
-                $0.name = job.specification.name
-                $0.user = job.submitter.rawValue
-                $0.subfolders = names
-                $0.destination = job.outputLocation
-                $0.sites = job.specification.allowedSites?.map(\.rawValue) ?? []
-                $0.reason = String(reason.prefix(400))
-                $0.keptUnixSeconds = Date.now.timeIntervalSince1970
-            }
-            do { try await supplier.requireSpace(for: key.job, keeping: folder) } catch {
-                report.failure = "\(reason)\(reason.hasSuffix(".") ? "" : ".") \(error)"
-                return report
-            }
-            await onThread { bestEffort("keep output", of: key) { try keptOutputs.keep(folder, as: description) } }
-            report.failure = reason
-            report.isKept = keptOutputs.ids.contains(id)
+            report.failure = error is CancellationError ? "it was cancelled meanwhile" : "\(error)"
         }
+        if hasFinished, report.failure == nil, report.omissions.isEmpty, report.missingPaths.isEmpty { return report }
+        let mustKeep = report.failure != nil && (try? FileSystem.list(folder, limit: 1)) != []
+        var description = WireKeptOutput(describing: key, of: job, id: id)
+        description.destination = job.outputLocation
+        description.reason = String((report.failure ?? "").prefix(400))
+        await onThread { [plan, description] in
+            bestEffort("return output to the layer", of: key) {
+                if let plan, job.mayKeepFiles { try layer?.putBack(plan, from: folder, asLinks: mustKeep) }
+            }
+            if mustKeep { bestEffort("keep output", of: key) { try keptOutputs.keep(folder, as: description) } }
+        }
+        guard mustKeep else { return report }
+        report.isKept = keptOutputs.ids.contains(id)
+        await supplier.reviewShares()
         return report
+    }
+
+    /// Copies the collected output to its destinations.
+    private func deliverOutput(
+        of key: ContainerKey,
+        for job: JobRecord,
+        _ plan: OutputPlan?,
+        _ hasFinished: Bool,
+        _ securityContext: SecurityContext?,
+        _ report: inout OutputReport
+    ) async throws {
+        let files = job.specification.files
+        let folder = outputFolder(of: key)
+        let names = job.outputSubfolders
+        // Check the file servers first, because a copy that hangs holds a thread until they answer.
+        let stageOutPaths = files.stagedNodePaths.filter(\.isWritten).map(\.path)
+        try await waitUntilResponsive(stageOutPaths + [job.specification.outputFolder].compactMap(\.self), for: job)
+        var links: [String] = []
+        if let output = files.output {
+            if let mirrored = mirrorFolder(of: key, for: job) {
+                try await tryOnThread { try mirrored.copyStreams(to: folder) }
+            } else if job.specification.outputDataset == nil {
+                if let gap = try await writeStreams(of: key, for: job, into: folder) { report.omissions.append(gap) }
+            }
+            switch output.destination {
+            case .folder(let path):
+                _ = try await copying(to: [path], for: job) { [runtime] in
+                    try await runtime.userFiles.deliver(folder, to: path, below: names, under: securityContext)
+                }
+            case .dataset:
+                let missing = Set(report.missingPaths)
+                let lacksFiles =
+                    output.requiredPaths?.contains(where: missing.contains) == true || !report.omissions.isEmpty
+                let isEmpty = try FileSystem.list(folder, limit: 1).isEmpty
+                report.isWithheld = output.isAlwaysStored == true ? isEmpty : lacksFiles
+                if report.isWithheld { break }
+                guard !isEmpty else {
+                    throw ContainerError(.settingInvalid, "Files of `output.paths` are missing.", remedy: "")
+                }
+                try await datasets.storeDataset(folder, of: key, isComplete: hasFinished && !lacksFiles)
+            case .storage(let place):
+                links = try await supplier.store(
+                    folder,
+                    at: place.appending(names.joined(separator: "/")),
+                    for: key.job
+                )
+            }
+            if let warning = await supplier.leftoverWarning(for: job, beside: folder) {
+                report.warnings.append(warning)
+            }
+        } else {
+            report.staging = try await copying(to: stageOutPaths, for: job) { [supplier] in
+                try await supplier.stageOut(plan?.staged ?? [], from: folder, for: key.job)
+            }
+            links = report.staging.skippedLinks
+        }
+        guard let first = links.first else { return }
+        report.omissions.append(
+            "Storage cannot hold links, and \(first.prefix(200)) leads to nothing that the job has written "
+                + "(\(links.count) are left out)."
+        )
     }
 }

@@ -25,7 +25,8 @@ extension SystemContainerHost {
                     prefix: job.specification.outputPrefix,
                     withholding: secrets,
                     to: target,
-                    staging: job.specification.files.stageOut
+                    staging: job.specification.files.stageOut,
+                    replacingLinks: job.specification.files.goesToObjectStorage
                 )
             plan.makeStorable(target)
             return plan
