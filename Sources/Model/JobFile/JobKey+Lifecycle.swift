@@ -37,12 +37,11 @@ extension JobKey {
                     + "`recovery: restart` that you ask for"
             )
             .optionalField(\.keepsFiles, .flag),
-        JobKey("checkpoint.onConflict", "`restart`, `continue` or `wait`", default: "automatic").since(11)
+        JobKey("checkpoint.onConflict", "`restart`, `continue` or `wait`", default: "the job fails").since(11)
             .help(
-                "what happens when files in mounts or volumes have changed since the checkpoint and cannot be put "
-                    + "back: restart from the beginning or continue, both with a warning, or wait for you. By default "
-                    + "the job restarts if its own changes cannot be undone, and continues if only files of unknown "
-                    + "origin differ"
+                "what happens when files in mounts or volumes cannot be put back after a crash: restart from the "
+                    + "beginning or continue, both on the files as they are, or wait for you. `continue` accepts every "
+                    + "other doubt about the result too"
             )
             .optionalField(\.checkpoint.onConflict, .choice),
         JobKey("checkpoint.tcpEstablished", "`true` or `false`", default: "`false`")

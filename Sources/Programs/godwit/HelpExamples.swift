@@ -17,6 +17,7 @@ enum HelpExamples {
         godwit job restart train
         godwit job restart sweep --failed
         godwit job restart train --from-checkpoint --time-limit 2h
+        godwit job accept train --wait
         godwit job trigger nightly --wait
         godwit job list
         godwit job show train

@@ -26,7 +26,7 @@ enum HelpTasks {
     ]
 
     private static let job: [Section] = [
-        ("START JOBS", ["submit", "plan", "convert", "restart", "trigger"]),
+        ("START JOBS", ["submit", "plan", "convert", "restart", "accept", "trigger"]),
         ("FOLLOW JOBS", ["list", "show", "logs", "explain", "watch", "wait", "graph"]),
         ("REACH FILES AND CONTAINERS", ["fetch", "cp", "exec"]),
         ("STOP OR CHANGE JOBS", ["cancel", "hold", "release", "pause", "resume", "update", "resize", "edit"]),

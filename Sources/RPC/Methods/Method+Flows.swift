@@ -23,6 +23,17 @@ extension Method<WireJobContinueRequest, WireJobRestartReply> {
     )
 }
 
+extension Method<WireJobAcceptRequest, WireJobRestartReply> {
+    /// Accepts results that are in doubt.
+    package static let jobAccept = Self(
+        .jobAccept,
+        routing: .leader,
+        permission: .user(.submit),
+        on: .ownJob,
+        minimumFormat: 12
+    )
+}
+
 extension Method<WireJobGraphRequest, WireJobGraphReply> {
     /// The dependency graph of jobs.
     package static let jobGraph = Self(

@@ -72,9 +72,10 @@ extension Subsystem {
         }
         return Subsystem(
             "submissions",
-            routes: submit.routes + restart.routes + ContinueHandler(restarts: restart).routes + [
-                Route(.gitCommit, builds.commit)
-            ]
+            routes: submit.routes + restart.routes + ContinueHandler(restarts: restart).routes
+                + AcceptHandler(restarts: restart).routes + [
+                    Route(.gitCommit, builds.commit)
+                ]
                 + ServiceHandler(submitHandler: submit, dependencies: services, deliveries: deliveries).routes
                 + (functionHandler?.routes ?? []),
             controllers: [ScheduleController()],

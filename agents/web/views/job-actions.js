@@ -191,7 +191,17 @@ export function jobActions(shown) {
     if (reply.id) location.hash = address("jobs", reply.id);
     return reply.message;
   });
-  if (!isLive) return job.isMember ? [] : [restart, copy];
+  const accept =
+    job.stateReason?.code === "resultInDoubt" &&
+    askButton(
+      "Accept result",
+      {
+        title: `Accept the result of ${name}?`,
+        text: "It completes, or continues with its files as they are. Check the files that its message names first.",
+      },
+      async () => (await post("accept")).message,
+    );
+  if (!isLive) return job.isMember ? [] : [accept, restart, copy];
 
   const migrate = askButton(
     "Migrate",

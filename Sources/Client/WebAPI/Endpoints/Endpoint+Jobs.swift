@@ -25,6 +25,7 @@ extension Endpoint {
             Endpoint(.POST, "/jobs/{job}/migrate", .jobMigrate, "Migrate a job"),
             Endpoint(.POST, "/jobs/{job}/restart", .jobRestart, "Restart a job"),
             Endpoint(.POST, "/jobs/{job}/continue", .jobContinue, "Continue an ended job from its checkpoint"),
+            Endpoint(.POST, "/jobs/{job}/accept", .jobAccept, "Accept a result that is in doubt"),
             Endpoint(.POST, "/jobs/{job}/trigger", .jobTrigger, "Start a run of a schedule"),
             control("hold", "Hold a job"),
             control("release", "Release a job"),

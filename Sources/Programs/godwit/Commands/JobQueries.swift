@@ -15,7 +15,7 @@ struct JobGroup: ParsableCommand {
             JobLogs.self, JobFetch.self, JobExec.self, JobCopy.self,
             JobHold.self, JobRelease.self, JobPause.self, JobResume.self, JobUpdate.self, JobEdit.self,
             JobCheckpoint.self, JobRestore.self, JobResize.self, JobMigrate.self, JobCancel.self,
-            JobRestart.self, JobTrigger.self, JobGraph.self, JobConvert.self,
+            JobRestart.self, JobAccept.self, JobTrigger.self, JobGraph.self, JobConvert.self,
         ]
     )
 }
