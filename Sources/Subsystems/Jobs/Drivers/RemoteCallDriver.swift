@@ -133,10 +133,14 @@ import Waiting
         if let record = await current(key) {
             var commands = startReport(status, to: record)
             let exit = status.exit
-            let stored = await CallHook(host: host as? any CallHost)
-                .exited(key, with: exit, lastSample: nil, in: runner.hookContext)
-            if exit.isSuccess, let warning = status.warning {
-                commands += Command.resultWarnings([warning], of: key, at: now())
+            var stored: [Command] = []
+            // The relay warns only about files that it has left out of the result.
+            let doubt = status.warning.map { Doubt(.output, $0.hasSuffix(".") ? String($0.dropLast()) : $0) }
+            var isWhole = true
+            if exit.isSuccess, let doubt { isWhole = await runner.reportDoubt(doubt) }
+            if isWhole {
+                stored = await CallHook(host: host as? any CallHost)
+                    .exited(key, with: exit, lastSample: nil, in: runner.hookContext)
             }
             let time = min(max(status.ended.map { Timestamp(seconds: $0) } ?? now(), record.stateSince), now())
             commands += stored
