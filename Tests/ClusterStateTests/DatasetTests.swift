@@ -110,6 +110,20 @@ struct DatasetTests {
 
     private subscript(name: String) -> DatasetVersion? { state.datasets[DatasetID(rawValue: name)]?.versions.last }
 
+    @Test mutating func aResultInDoubtIsTheNewestVersionOnlyOnceItIsAccepted() throws {
+        apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 12 })))
+        submit(try job("model", writes: true))
+        try start("model")
+        let id = try flow["model"].id
+        apply(.report(of: id, at: 0))
+        apply(try output(of: "model"))
+        try flow.run("model")
+        #expect(state.datasets[DatasetID(rawValue: "model")]?.newestUsable == nil)
+        apply(.accept(id))
+        apply(.complete(id))
+        #expect(state.datasets[DatasetID(rawValue: "model")]?.newestUsable?.id.number == 1)
+    }
+
     @Test(arguments: [
         revocation, withdrawal, members([]), manage(.remove(version: nil)),
         Command.user(.disableUser(Bench.user, isDisabled: true, by: olga, time: time)),

@@ -11,4 +11,20 @@ extension ClusterState {
         guard versionRefusal(to: command) != nil else { return command }
         return .checkpoint(.warnAboutFiles(job: id, text: doubt.text, time: time))
     }
+
+    mutating func accept(_ command: DoubtCommand) throws(Refusal) -> Acceptance {
+        if case .acceptDoubts(let request) = command, job(request.job)?.doubts?.end == .succeeded,
+            let held = heldOutput(of: request.job), datasets[held]?.isUsable != true
+        {
+            throw Refusal(.conflict, "Its output, dataset \(held), is gone. Run it again with `godwit job restart`.")
+        }
+        let acceptance = try jobTable.apply(command, in: context)
+        if case .completeAccepted(let id, _) = command, let held = heldOutput(of: id) { datasets.markComplete(held) }
+        return acceptance
+    }
+
+    private func heldOutput(of id: JobID) -> DatasetVersionID? {
+        // The output of a multi-node job is written by its member 0.
+        (jobTable.members(of: id).first ?? job(id))?.datasets?.heldOutput
+    }
 }

@@ -105,7 +105,7 @@ package struct ClusterState: Sendable, Equatable {
         case .service(let command): try accept(command)
         case .function(let command): try jobTable.apply(command, in: context)
         case .delivery(let command): try jobTable.apply(command, in: context)
-        case .doubt(let command): try jobTable.apply(command, in: context)
+        case .doubt(let command): try accept(command)
         case .gang(let command): try jobTable.apply(command, in: context)
         case .checkpoint(let command): try jobTable.apply(command, in: context)
         case .copy(let command): try jobTable.apply(command, in: context)

@@ -9,6 +9,9 @@ extension DatasetTable {
     /// Keeps a version from being taken as the newest.
     package mutating func markIncomplete(_ id: DatasetVersionID) { update(id) { $0.isIncomplete = true } }
 
+    /// Lets a version be taken as the newest again.
+    package mutating func markComplete(_ id: DatasetVersionID) { update(id) { $0.isIncomplete = nil } }
+
     /// Stores the result of a scan.
     ///
     /// A failure does not replace a result for the same advisories, since any reader can start a scan and cancel it.

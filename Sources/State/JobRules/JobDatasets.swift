@@ -13,6 +13,10 @@ package struct JobDatasets: Sendable, Codable, Equatable {
     package var inputs: [DatasetVersionID]
     /// The dataset versions that the job has written.
     package var outputs: [DatasetVersionID] = []
+    /// The last of them, if it is marked as incomplete only because the job's result was in doubt.
+    ///
+    /// Stored since state format 12.
+    package var heldOutput: DatasetVersionID?
     /// The digests of the images that its containers had.
     package var imageDigests: [String] = []
     /// When the job first started; the audit log uses this time.

@@ -157,7 +157,9 @@ extension ClusterState {
             let name = job.specification.outputDataset, let pinned = job.datasets, pinned.denial == nil,
             content.origin == .stored
         else { throw Refusal(.stale, "Job \(id) can no longer write a dataset.") }
-        guard !job.isInDoubt else { throw Refusal(.conflict, "A result that is in doubt makes no version.") }
+        // Nobody gets a result that is in doubt as the newest version, until it is accepted.
+        let isHeld = job.isInDoubt && isIncomplete != true
+        let isIncomplete = isHeld ? true : isIncomplete
         try requireAccess(of: job, to: pinned.inputs, at: time)
         // Ignore a duplicate, which an agent sends if it restarts after storing the output.
         let previous = pinned.outputs.last.flatMap { table[$0] }
@@ -173,7 +175,10 @@ extension ClusterState {
         if isIncomplete == true { table.markIncomplete(version.id) }
         let event = try versionAddedEvent(version)
         auditLog.add(event.message, reason: event.reason, by: job.submitter, at: time, in: AuditSubject(job))
-        jobTable.updateDatasets(of: id) { $0.outputs.append(version.id) }
+        jobTable.updateDatasets(of: id) {
+            $0.outputs.append(version.id)
+            $0.heldOutput = isHeld ? version.id : nil
+        }
     }
 
     private func execute(
