@@ -196,10 +196,9 @@ struct ForeignStackTests {
         ("volumes: ['/srv/db:/data/db']", false), ("volumes: ['d:/data/db/part', 'e:/data/d']", true),
         ("expose: [1]", true),
     ])
-    func anImagesVolumeThatIsNotKeptGetsAWarning(keys: String, warns: Bool) throws {
-        let warning = try convert(compose("db: {image: a, \(keys)}")).job("db").warning(aboutImageVolumes: ["/data/db/"]
-        )
-        #expect(warning?.hasSuffix(": /data/db/.") == (warns ? true : nil))
+    func anImagesVolumeWithoutAMountNeedsAVolume(keys: String, needsOne: Bool) throws {
+        let job = try convert(compose("db: {image: a, \(keys)}")).job("db")
+        #expect(job.unkeptFolders(among: ["/data/db/", "/data/db/inner", "/tmp"]) == (needsOne ? ["/data/db"] : []))
     }
 
     @Test func onlyAMissingVolumeOfTheProjectGetsAQuota() throws {

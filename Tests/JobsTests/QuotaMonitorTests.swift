@@ -30,13 +30,27 @@ struct QuotaMonitorTests {
         arguments: [[0, 101], [0, 100, 101], [150, 160, 161, 162], [150, 150, 120, 122], [150, 150, 90, 101]]
             as [[Int64]]
     )
-    func onlyGrowthBeyondTheQuotaKills(uses: [Int64]) throws {
+    func onlyGrowthBeyondTheQuotaFreezes(uses: [Int64]) throws {
         let volume = try volume(holding: uses[0])
         var watch = QuotaMonitor()
-        let kills: [Bool] = uses.dropFirst().map {
+        let freezes: [Bool] = uses.dropFirst().map {
             watch.isExceeded(by: .bytes($0 << 20), of: volume, cost: .zero, now: start)
         }
-        #expect(kills.firstIndex(of: true) == kills.count - 1)
+        #expect(freezes.firstIndex(of: true) == freezes.count - 1)
+    }
+
+    @Test func aFullVolumeToleratesACleanupAndNoticesSpace() throws {
+        let volume = try volume(holding: 0)
+        let free = DiskUse(bytes: 1 << 40, files: 1 << 30)
+        var watch = QuotaMonitor()
+        #expect(!watch.hasSpace(within: volume.quota))
+        let freezes = [120, 125, 126].map { watch.isExceeded(by: .mebibytes($0), of: volume, cost: .zero, now: start) }
+        #expect(freezes == [true, false, false])
+        #expect(!watch.hasSpace(within: volume.quota))
+        #expect(watch.hasSpace(within: .mebibytes(200)))
+        let readings = [free - DiskUse(bytes: 50 << 20, files: 1), free]
+        let isDue = readings.map { watch.isDue(free: $0, quota: volume.quota, now: start + .seconds(2)) }
+        #expect(isDue == [false, true])
     }
 
     @Test func measuringWaitsForLostSpaceOrTime() throws {

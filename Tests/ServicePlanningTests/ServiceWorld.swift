@@ -21,6 +21,8 @@ struct ServiceWorld {
     var secrets: [SecretUse]?
     var gpus = 0
     var volumes: [VolumeMount] = []
+    /// The folders of the image's `VOLUME`.
+    var imageVolumes: [String] = []
     /// Whether files are applied as by a release that knows no exclusive volumes.
     var skipsAdmission = false
     /// The instances whose programs have got their stop signal.
@@ -185,6 +187,18 @@ struct ServiceWorld {
         case .queued where job.notBefore ?? now <= now:
             // The node may have been drained or lost since the assignment.
             _ = state.apply(.job(.begin(job: id, node: node, time: now)))
+        case .starting where !job.specification.unkeptFolders(among: imageVolumes).isEmpty:
+            let report = ImageVolumeReport(
+                job: id,
+                incarnation: incarnation,
+                folders: imageVolumes,
+                localPath: "/var/lib/godwit",
+                localLimit: .gibibytes(80),
+                time: now
+            )
+            if let refusal = state.apply(.volume(.addImageVolumes(report: report))).refusal, refusal.code != .stale {
+                exit(job, .notStarted(reason: refusal.message))
+            }
         case .starting, .restoring: must(.job(.started(job: id, incarnation: incarnation, time: now)))
         case .stopping:
             if job.incarnationStarted != nil { signalled.append(id) }

@@ -126,7 +126,7 @@ extension Draft {
         if volumes.contains(where: { $0.kind == .created(size: nil) }) {
             needsVolumeNames = true
             let remedy = "for another quota or storage, first create the volume with 'godwit volume create'"
-            remark(0, "", nil, "a new volume has a quota of 10GiB, beyond which its writer is killed; " + remedy)
+            remark(0, "", nil, "a new volume has a quota of 10GiB, beyond which its writer is frozen; " + remedy)
         }
         if !volumes.isEmpty { set("volumes", .list(volumes.map(node))) }
         let folders: [DocumentNode] = sharedFolders.map {

@@ -9,7 +9,7 @@ extension JobKey {
                 let volumes = parser.volumes(node)
                 parser.job.volumes = volumes
             } write: { job in
-                let all: [VolumeMount] = job.volumes + job.instanceVolumes
+                let all: [VolumeMount] = job.volumes + job.instanceVolumes.filter { $0.isOfImage != true }
                 return all.isEmpty ? nil : .list(all.map(\.document))
             },
         JobKey("volumes[].name", "the name of a volume").help("the volume to mount"),

@@ -33,6 +33,10 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var perInstance: InstanceVolume?
+    /// True if the mount stands for a `VOLUME` of the image, and is not in the service's file.
+    ///
+    /// Stored since state format 12.
+    package var isOfImage: Bool?
 
     package init(name: String, target: String, isReadOnly: Bool = false) {
         self.name = name
@@ -62,7 +66,10 @@ extension JobSpecification {
 
     /// The volume that one of a service's ``instanceVolumes`` stands for in the instance with this ordinal.
     package func volumeName(_ mount: VolumeMount, ofOrdinal ordinal: Int) -> String {
-        "\(name)-\(mount.name)-\(ordinal)"
+        // The file's author has not left room in the service's name for that of such a volume.
+        let isLong = mount.isOfImage == true && name.count > 38
+        let service = isLong ? "\(name.prefix(31))-\(hexDigits(stableHash(name), count: 6))" : name
+        return "\(service)-\(mount.name)-\(ordinal)"
     }
 
     /// Whether a volume belongs to an instance of this service.

@@ -52,12 +52,14 @@ extension Rollout {
             }
         }
         // A completed instance keeps its slot.
-        for version in status.versions {
-            freeSlots[Slot(version: version.number)]? -= version.completed?.count ?? 0
-        }
+        var completed = status.versions.reduce(into: [Int: Int]()) { $0[$1.number] = $1.completed?.count }
         for slot in slots where freeSlots[slot, default: 0] > 0 {
             freeSlots[slot, default: 0] -= 1
-            matching.emptySlots.append(slot)
+            if slot.node == nil, completed[slot.version] ?? 0 > 0 {
+                completed[slot.version]? -= 1
+            } else {
+                matching.emptySlots.append(slot)
+            }
         }
         matching.surplus.reverse()
         if service.hasOrdinals, service.bounds != .everyNode {

@@ -15,6 +15,8 @@ struct ForegroundJob {
     var project: ProjectRun?
     /// The build that the job waits for.
     var build: WireImageBuildJob?
+    /// Whether the job mounts a volume, and so may be frozen when that is full.
+    var hasVolumes = false
 
     private var isInteractive: Bool { interactive || tty }
 
@@ -97,6 +99,8 @@ struct ForegroundJob {
             // The scheduler may only need a moment to place the job.
             try await BuildFollower(options: options, context: context).waitForStart(job.id, job.name)
         }
+        let pauses = hasVolumes ? Task(name: "run.pauses") { try await reportPauses(of: job, in: context) } : nil
+        defer { pauses?.cancel() }
         var outputProblem: String?
         if isInteractive {
             try await runSession(job.id, in: context)
@@ -108,6 +112,23 @@ struct ForegroundJob {
             try await $0.call(.jobShow, .with { $0.job.nameOrID = job.id })
         }
         return (endedJob, outputProblem)
+    }
+
+    /// Says why the job stands still, each time that it does.
+    private func reportPauses(of job: WireJobSubmitReply, in context: CommandContext) async throws {
+        let follower = JobFollower(options: options)
+        // A short job needs no further connection.
+        try await Task.sleep(for: .seconds(2))
+        while case let summary = try await follower.wait(
+            for: job.id,
+            in: context,
+            until: { $0.halt == "paused" || $0.hasEnded }
+        ),
+            !summary.hasEnded
+        {
+            context.diagnostics.write("godwit: \(printable(job.name)): \(oneLine(summary.message))\n")
+            _ = try await follower.wait(for: job.id, in: context) { $0.halt != "paused" }
+        }
     }
 
     /// Starts the job's program attached to the user's input and terminal; the job ends when the program exits.

@@ -9,7 +9,7 @@ extension ClusterState {
         {
             throw Refusal(
                 .conflict,
-                "Service '\(job.name)' has volumes with `volumes.perInstance`, so an update cannot put it on every node. Remove "
+                "Service '\(job.name)' has volumes for each instance, so an update cannot put it on every node. Remove "
                     + "the service, which keeps its volumes, and apply the file again."
             )
         }
@@ -42,17 +42,29 @@ extension ClusterState {
         }
         var acceptance = try jobTable.apply(command, in: context)
         let bound = try provideVolumes(of: template, for: owner, ordinal: ordinal, at: time)
+        bind(id.child(index), of: id, to: bound, ordinal: ordinal, at: time, into: &acceptance)
+        return acceptance
+    }
+
+    /// Gives an instance its ordinal, and the volumes and sites of `bound`.
+    mutating func bind(
+        _ instance: JobID,
+        of id: JobID,
+        to bound: JobSpecification,
+        ordinal: Int,
+        at time: Timestamp,
+        into acceptance: inout Acceptance
+    ) {
         // The service's sites decide which ingress nodes may carry the answers of its instances.
         if let record = job(id), bound.allowedSites != nil {
             let sites = SiteRestriction.intersection(of: [record.specification.allowedSites, bound.allowedSites])
             jobTable.restrictSites(record, to: sites, at: time, in: context, into: &acceptance)
         }
-        jobTable.bindInstance(id.child(index), to: bound, ordinal: ordinal, at: time, in: context, into: &acceptance)
-        return acceptance
+        jobTable.bindInstance(instance, to: bound, ordinal: ordinal, at: time, in: context, into: &acceptance)
     }
 
     /// The specification of a version under the service's name; nil unless it has volumes for each instance.
-    private func instanceSpecification(of service: JobRecord, version: Int) -> JobSpecification? {
+    func instanceSpecification(of service: JobRecord, version: Int) -> JobSpecification? {
         let template = service.service?.versions.first { $0.number == version }.flatMap { job($0.template) }
         guard var specification = template?.specification, !specification.instanceVolumes.isEmpty else { return nil }
         specification.name = service.specification.name
@@ -60,7 +72,7 @@ extension ClusterState {
     }
 
     /// Creates the missing volumes of one instance, and returns the service's specification with their mounts.
-    private mutating func provideVolumes(
+    mutating func provideVolumes(
         of service: JobSpecification,
         for user: UserID,
         ordinal: Int,
@@ -73,8 +85,10 @@ extension ClusterState {
             mount.name = service.volumeName(template, ofOrdinal: ordinal)
             mount.perInstance = nil
             mount.isExclusive = mount.isReadOnly ? nil : true
-            instance.volumes.append(mount)
             let id = VolumeID(mount.name, of: user)
+            // The volume for an image is created when the instance has a node, whose own disk may have to hold it.
+            if mount.isOfImage == true, volumes[id] == nil { continue }
+            instance.volumes.append(mount)
             guard volumes[id] == nil else { continue }
             // Several containers may mount the volume, and only one need say how it is created.
             let settings = service.instanceVolumes.filter { $0.name == template.name }.compactMap(\.perInstance)

@@ -115,6 +115,9 @@ extension ClusterState {
         case .createHomeVolume(let user, let time): try createHome(of: user, at: time)
         case .accessVolume(let access, let time): return try admit(access, at: time)
         case .saveVolume(let access, let content, let time): try save(access, as: content, at: time)
+        case .volumeFilled(let job, let incarnation, let name, let time):
+            return try jobTable.setFullVolume(name, of: job, incarnation: incarnation, at: time, in: context)
+        case .addImageVolumes(let report): return try addImageVolumes(report)
         }
         return Acceptance()
     }
@@ -179,7 +182,7 @@ extension ClusterState {
         _ = try storage(of: volume, on: node)
     }
 
-    private mutating func audit(created volume: Volume, by user: UserID) {
+    mutating func audit(created volume: Volume, by user: UserID) {
         let message = "Volume \(volume.id) is created on storage \(volume.storage), with a quota of \(volume.quota)."
         auditVolumes(message, by: user, at: volume.created)
     }

@@ -129,6 +129,10 @@ package struct JobRecord: Sendable, Codable, Equatable {
     @BoxedOptional package internal(set) var readmitted: Timestamp?
     /// The container that its node has frozen for a pause or a lock.
     package internal(set) var frozen: Incarnation?
+    /// Set while the job must be frozen because it can write a volume that is over its quota.
+    ///
+    /// Stored since state format 12.
+    @BoxedOptional package internal(set) var fullVolume: FullVolume?
     /// The job's run time; nil before its first start.
     ///
     /// Stored since state format 9.

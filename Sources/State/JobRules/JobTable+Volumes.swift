@@ -36,9 +36,57 @@ extension JobTable {
         change.record.specification.allowedSites = service.allowedSites
         change.record.specification.container.hostname = service.container.hostname ?? "\(service.name)-\(ordinal)"
         change.record.flow?.instance?.ordinal = ordinal
-        change.record.flow?.variables?.append(.init(name: "GODWIT_ORDINAL", value: "\(ordinal)"))
+        let variable = JobSpecification.EnvironmentVariable(name: "GODWIT_ORDINAL", value: "\(ordinal)")
+        if job.flow?.variables?.contains(variable) == false { change.record.flow?.variables?.append(variable) }
         store(change, into: &acceptance)
         acceptance.changed = Set(acceptance.changed).sorted()
+    }
+
+    /// Gives the versions of a service volumes at the folders that one instance has found in its image.
+    ///
+    /// Another version with instances stays as it is, because ordinals would make the rollout replace them.
+    package mutating func addImageVolumes(
+        at folders: [String],
+        to service: ServiceView,
+        for instance: JobRecord,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        let own = instance.instance?.version
+        let running = Set(service.instances.compactMap(\.instance?.version))
+        for version in service.status.versions where version.number == own || !running.contains(version.number) {
+            for id in [version.template] + (version.number == service.status.target ? [service.record.id] : []) {
+                guard let record = records[id], record.specification.service?.instances != .everyNode else { continue }
+                var change = JobChange(record, at: time, in: cluster)
+                change.record.specification.addImageVolumes(at: folders)
+                store(change, into: &acceptance)
+            }
+        }
+        var used = Set(service.instances.compactMap(\.instance?.ordinal))
+        for id in [instance.id] + service.instances.filter({ $0.instance?.version == own }).map(\.id) {
+            guard let record = records[id], record.instance?.ordinal == nil else { continue }
+            let ordinal = (0..<used.count).first { !used.contains($0) } ?? used.count
+            used.insert(ordinal)
+            var change = JobChange(record, at: time, in: cluster)
+            change.record.flow?.instance?.ordinal = ordinal
+            store(change, into: &acceptance)
+        }
+    }
+
+    /// Puts a starting instance back into the queue, so that it is placed where its volumes are.
+    package mutating func requeueForVolumes(
+        _ id: JobID,
+        at time: Timestamp,
+        in cluster: JobContext,
+        into acceptance: inout Acceptance
+    ) {
+        guard let record = records[id] else { return }
+        var change = JobChange(record, at: time, in: cluster)
+        // The address would tie it to the site of this node.
+        change.record.address = nil
+        change.requeue(JobEvent(.queued, "It starts on a node that has the volumes for its image."))
+        store(change, into: &acceptance)
     }
 
     /// Restricts a job to the given sites, because one of its volumes may now hold data that must stay at those sites.

@@ -164,6 +164,8 @@ package enum StateFeature: Sendable {
 
     /// A job whose result is in doubt fails instead of completing.
     case resultDoubts
+    /// The folders of an image's `VOLUME` get volumes in services and workspaces.
+    case imageVolumes
     /// A job that did not complete keeps its last good checkpoint, and can be continued from it.
     case keptCheckpoints
 
@@ -195,6 +197,7 @@ package enum StateFeature: Sendable {
         case .imageFacts: 11
         case .stacks: 11
         case .defaultFailOnOOM, .startCounts: 12
+        case .imageVolumes: 12
         case .activities: 11
         case .renewableTokens, .failureMessages: 11
         case .keptCheckpoints: 12

@@ -101,6 +101,7 @@ extension AgentProgram {
             reserve: (try? FileSystem.space(at: configuration.folders.state).reserve) ?? .zero
         )
         settings.disk = configuration.limits.disk > .zero ? configuration.limits.disk : disk.freeSpace
+        settings.stateFolder = configuration.folders.state
         settings.diskProblem = { disk.problem() }
         settings.physicalMemory = slice == nil ? nil : memory
         settings.mounts = MountMonitor { try await PathProbe.shared.state(of: $0) }

@@ -17,6 +17,8 @@ package struct NodeControllerSettings: Sendable {
     package var physicalMemory: ByteCount?
     /// The maximum sum of all containers' disk requests; nil is unlimited.
     package var disk: ByteCount?
+    /// The agent's state folder, which holds the volumes that no storage can; nil for a simulated node.
+    package var stateFolder: String?
     /// Indexes of the GPU devices on this node.
     package var devices: [Int]
     /// The model and memory of each GPU, by index.

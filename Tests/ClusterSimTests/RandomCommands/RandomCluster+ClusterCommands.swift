@@ -299,6 +299,21 @@ extension RandomCluster {
     }
 
     func volumeCommand() -> VolumeCommand {
+        if dice.oneIn(4), let job = anyJob(preferring: { $0.instance != nil && $0.state == .starting }) {
+            let report = ImageVolumeReport(
+                job: job.id,
+                incarnation: job.incarnation,
+                folders: [dice.pick(["/data", "/db"])],
+                localPath: "/state",
+                localLimit: dice.bytes,
+                time: now
+            )
+            return .addImageVolumes(report: report)
+        }
+        if dice.oneIn(4), let job = anyJob(preferring: { $0.state == .running && !$0.specification.volumes.isEmpty }) {
+            let name = dice.oneIn(3) ? nil : job.specification.volumes.first?.name
+            return .volumeFilled(job: job.id, incarnation: job.incarnation, name: name, time: now)
+        }
         let id = VolumeID(dice.pick(["a", "home"]), of: dice.user)
         let number = state.volumes[id]?.number ?? 0
         return dice.pick([

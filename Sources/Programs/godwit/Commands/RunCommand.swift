@@ -110,6 +110,7 @@ struct RunCommand: GodwitCommand {
             }
             var job = ForegroundJob(options: options, interactive: interactive, tty: tty)
             job.project = projectRun
+            job.hasVolumes = self.job.volume.contains { isDNSLabel(String($0.prefix { $0 != ":" })) }
             job.build = reply.builds.first
             var submitted = reply.job
             submitted.waitsFor = RunOptions.namingFlags(in: submitted.waitsFor)

@@ -39,17 +39,24 @@ package enum VolumeCommand: SubsystemCommand {
     case accessVolume(access: VolumeAccess, time: Timestamp)
     /// Adds the files that a node has copied from a volume as a version of a dataset.
     case saveVolume(access: VolumeAccess, content: DatasetContent, time: Timestamp)
+    /// A node freezes a job because the volume of this name is over its quota; nil thaws the job.
+    ///
+    /// Requires state format 12, like the next one.
+    case volumeFilled(job: JobID, incarnation: Incarnation, name: String?, time: Timestamp)
+    /// A node has found folders of `VOLUME` without a mount in the image of a service's instance.
+    case addImageVolumes(report: ImageVolumeReport)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setVolumeStorage, removeVolumeStorage, createVolume, resizeVolume, removeVolume, releaseVolume
         case useVolumes, volumeMeasured, volumeDeleted, repointVolumeStorage, adoptVolume
-        case createHomeVolume, accessVolume, saveVolume
+        case createHomeVolume, accessVolume, saveVolume, volumeFilled, addImageVolumes
     }
 
     package var requiredVersion: Int {
         switch self {
         case .repointVolumeStorage, .adoptVolume, .createHomeVolume, .accessVolume, .saveVolume: 11
+        case .volumeFilled, .addImageVolumes: 12
         default: 10
         }
     }
@@ -62,8 +69,39 @@ package enum VolumeCommand: SubsystemCommand {
         case .repointVolumeStorage(_, _, let time): time
         case .createHomeVolume(_, let time), .accessVolume(_, let time), .saveVolume(_, _, let time): time
         case .adoptVolume(_, _, _, let measurement, _): measurement.time
+        case .volumeFilled(_, _, _, let time): time
+        case .addImageVolumes(let report): report.time
         case .volumeMeasured, .volumeDeleted: nil
         }
+    }
+}
+
+/// The folders that need a volume before an instance can start.
+package struct ImageVolumeReport: Sendable, Codable, Equatable {
+    package var job: JobID
+    package var incarnation: Incarnation
+    /// Absolute paths in the container, of which none contains another.
+    package var folders: [String]
+    /// The node's state folder, for volumes that no other storage can hold.
+    package var localPath: String
+    /// The limit on the sum of one user's quotas in that folder.
+    package var localLimit: ByteCount
+    package var time: Timestamp
+
+    package init(
+        job: JobID,
+        incarnation: Incarnation,
+        folders: [String],
+        localPath: String,
+        localLimit: ByteCount,
+        time: Timestamp
+    ) {
+        self.job = job
+        self.incarnation = incarnation
+        self.folders = folders
+        self.localPath = localPath
+        self.localLimit = localLimit
+        self.time = time
     }
 }
 

@@ -12,6 +12,10 @@ package struct VolumeStorage: Sendable, Codable, Equatable {
     package var userLimit = ByteCount.zero
     /// The quota of new home volumes; zero if they are not created on this storage.
     package var homeQuota = ByteCount.zero
+    /// True if this is a node's state folder, which holds the volumes of images that no other storage can.
+    ///
+    /// Stored since state format 12.
+    package var isAutomatic: Bool?
 
     package init(name: String, path: String) {
         self.name = name
@@ -41,11 +45,11 @@ package struct Volume: Sendable, Codable, Equatable {
     /// A volume's state, which determines how jobs may use it.
     package enum State: String, Sendable {
         case ready
-        /// Over its quota: jobs may still delete files, but are killed if the volume grows further.
+        /// Over its quota: jobs may still delete files, but are frozen if the volume grows further.
         case full
         /// Read-only, because the volume is far over its quota.
         ///
-        /// Otherwise successive jobs could each add data before being killed, and the volume would grow without limit.
+        /// Otherwise successive jobs could each add data before being frozen, and the volume would grow without limit.
         case locked
         case removing
     }

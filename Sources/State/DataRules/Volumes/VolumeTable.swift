@@ -206,7 +206,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
         guard all.count < Self.volumeLimit else {
             throw Refusal(.exhausted, "A cluster can have \(Self.volumeLimit) volumes. Remove one first.")
         }
-        // The old quota is unknown. Choose a quota above the current usage, so that no job is killed for exceeding it.
+        // The old quota is unknown. Choose a quota above the current usage, so that no job is frozen for exceeding it.
         let used = min(max(.zero, measurement.used), Self.quotaRange.upperBound)
         let defaultQuota =
             self[id]?.quota ?? (id.name == VolumeMount.home ? homeStorage?.homeQuota : nil) ?? .gibibytes(1)
@@ -225,7 +225,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     private func onlyStorage(for change: VolumeChange) throws(Refusal) -> VolumeStorage {
-        let open = storages.filter { change.isAdministrator || $0.userLimit > .zero }
+        let open = storages.filter { $0.isAutomatic != true && (change.isAdministrator || $0.userLimit > .zero) }
         if open.count == 1 { return open[0] }
         guard open.isEmpty else {
             throw Refusal(.invalid, "Choose a storage with --storage; `godwit volume storage list` shows them.")

@@ -42,6 +42,7 @@ extension JobChange {
             try clearHold(\.hold, control)
         case .resume:
             if record.pause == nil { try record.requireUnlocked() }
+            if record.pause == nil, let full = record.fullVolume { throw Refusal(.conflict, full.message) }
             if !record.isPaused, record.hold != nil { throw refuse("it is held", "Run `godwit job release \(name)`.") }
             if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", notRunningRemedy) }
             try clearHold(\.pause, control)

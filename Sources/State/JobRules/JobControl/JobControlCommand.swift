@@ -102,11 +102,14 @@ extension JobRecord {
     /// Whether the job may not start; this includes a paused job that has lost its container.
     package var isOnHold: Bool { hold != nil || pause != nil || lock != nil }
 
-    /// Whether a user or an access lock has paused the job.
-    package var isPaused: Bool { pause != nil || isPausedByLock }
+    /// Whether a user, an access lock or a full volume has paused the job.
+    package var isPaused: Bool { pause != nil || isPausedByLock || fullVolume != nil }
 
-    /// Whether the container should be frozen now; a checkpoint or a migration needs it running.
-    package var shouldBeFrozen: Bool { isPaused && state == .running && request == nil && migration == nil }
+    /// Whether the container can be frozen now; a stop, a checkpoint or a migration needs it running.
+    package var mayBeFrozen: Bool { state == .running && request == nil && migration == nil }
+
+    /// Whether the container should be frozen now.
+    package var shouldBeFrozen: Bool { isPaused && mayBeFrozen }
 }
 
 extension JobTable {

@@ -60,6 +60,7 @@ extension JobChange {
         // A command without a timestamp never starts or ends a container.
         guard countsUsage, time != .epoch else { return }
         if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
+        if !record.state.mayHaveContainer, record.fullVolume != nil { record.fullVolume = nil }
         if record.state.isFinal {
             record.hold = nil
             record.pause = nil

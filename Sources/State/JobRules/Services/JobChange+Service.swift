@@ -110,7 +110,7 @@ extension JobChange {
         }
         try record.specification.service?.check(bounds)
         guard bounds != .everyNode || record.specification.instanceVolumes.isEmpty else {
-            throw Refusal(.conflict, "A service with `volumes.perInstance` volumes needs a number of instances.")
+            throw Refusal(.conflict, "A service with volumes for each instance needs a number of instances.")
         }
         if bounds.allowsSeveral, let mount = record.specification.volumes.first(where: { $0.isExclusive == true }) {
             throw Refusal(

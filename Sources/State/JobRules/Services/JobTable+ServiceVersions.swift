@@ -41,6 +41,7 @@ extension JobTable {
             first.flow = submission.flow ?? Flow()
             first.flow?.service = ServiceStatus()
             first.flow?.service?.desired = 1
+            if cluster.has(.imageVolumes) { first.flow?.service?.needsImageVolumes = true }
             if member != nil { first.flow?.isThrottled = true }
             acceptance = try table.submit(first, in: cluster)
         }
@@ -106,6 +107,9 @@ extension JobTable {
         // `round: 1` makes the template's ID differ from that of the instance with the same number.
         var template = source.child(number, id: id.child(number, round: 1), variables: [])
         template.specification.name = "\(service.specification.name)@\(number)"
+        if case let folders = service.specification.imageVolumeFolders, !folders.isEmpty {
+            template.specification.addImageVolumes(at: folders)
+        }
         template.submitted = time
         template.stateSince = time
         template.admission = nil

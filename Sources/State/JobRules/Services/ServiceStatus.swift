@@ -88,6 +88,10 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     ///
     /// Stored since state format 11.
     package var addressIndex: Int?
+    /// True if an instance may not start without volumes for its image's `VOLUME`.
+    ///
+    /// Stored since state format 12.
+    package var needsImageVolumes: Bool?
 
     /// The indexes of the target version's instances that have completed.
     package var completed: [Int] { versions.last { $0.number == target }?.completed ?? [] }
@@ -137,7 +141,7 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
 
     /// The version of its service that it runs.
     package var version: Int
-    /// The number, from 0, that selects its own volumes; nil if the service has none with `perInstance`.
+    /// The number, from 0, that selects its own volumes; nil if the service has none for each instance.
     ///
     /// No two live instances share one. Stored since state format 11.
     package var ordinal: Int?

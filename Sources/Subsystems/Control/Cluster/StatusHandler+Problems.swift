@@ -105,6 +105,19 @@ extension StatusHandler {
         ]
     }
 
+    /// The caller's visible jobs that are frozen for a full volume.
+    static func volumeWarnings(_ state: ClusterState) -> [String] {
+        let full = Set(state.volumes.all.lazy.filter { $0.used > $0.quota }.map(\.id))
+        guard !full.isEmpty else { return [] }
+        let viewer = state.visibility(for: .present)
+        let lines = state.jobs(mounting: full).compactMap { job -> String? in
+            guard let message = job.fullVolume?.message, viewer.includes(job) else { return nil }
+            return "Job '\(job.specification.name)': \(message)"
+        }
+        guard lines.count > 5 else { return lines }
+        return lines.prefix(4) + ["\(lines.count - 4) more jobs are frozen for a full volume; see `godwit job list`."]
+    }
+
     /// Warns that older agents can restore a job with a wrong result.
     ///
     /// The older agents give no such warning themselves.

@@ -62,7 +62,7 @@ struct StatusHandler: Sendable {
         }
         reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)
-        reply.warnings += Self.checkpointWarnings(state) + Self.upgradeWarnings(state)
+        reply.warnings += Self.checkpointWarnings(state) + Self.volumeWarnings(state) + Self.upgradeWarnings(state)
         reply.warnings += survey.warnings
         reply.warnings += Self.residencyWarnings(state, voters: reply.voters, for: state.visibility(for: .present))
         reply.warnings += state.serviceWarnings

@@ -177,6 +177,7 @@ struct ServiceAdmission {
         old.after = new.after
         old.ifNever = new.ifNever
         old.allowedSites = new.allowedSites
+        if !old.imageVolumeFolders.isEmpty { old.instanceVolumes.removeAll { $0.isOfImage == true } }
         // A rollback does not change which branch the service follows.
         old.delivery = service?.record.delivery?.settings
         // Ignore `isExclusive`, or an unchanged file would restart a service admitted by an earlier release.

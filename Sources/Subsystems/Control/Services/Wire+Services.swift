@@ -130,6 +130,7 @@ extension ServiceView {
     /// The most relevant status message; empty if the service is healthy.
     private var displayMessage: String {
         if let lockMessage = record.lockMessage, !isRemoving { return lockMessage }
+        if let full = instances.lazy.compactMap(\.fullVolume).first { return full.message }
         if displayState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
             let subject = status.stable == nil ? "Version" : "The update to version"

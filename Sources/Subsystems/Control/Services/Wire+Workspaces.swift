@@ -46,7 +46,7 @@ extension ServiceView {
     }
 
     private func message(about job: JobRecord) -> String {
-        if let lockMessage = job.lockMessage { return lockMessage }
+        if let message = job.lockMessage ?? job.fullVolume?.message { return message }
         let failure = job.instance?.lastFailure
         switch workspaceState {
         case .running where job.instance?.sleepFailed != nil:

@@ -242,6 +242,7 @@ extension JobRecord {
     /// Says who held or paused the job, and how to let it continue.
     var holdOrPauseMessage: String? {
         if let lockMessage, state != .stopping, holdOrPauseState != nil { return lockMessage }
+        if let fullVolume, state != .stopping { return fullVolume.message }
         guard let halt = pause ?? hold, state != .stopping else { return nil }
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name

@@ -62,12 +62,14 @@ extension NodeController {
     /// `EnvironmentHook` comes first because it needs a leader: if there is no leader, the start is postponed before
     /// anything is downloaded. `GangHook`, which waits for the other members of a multi-node job, comes last.
     func makeStandardHooks() -> [any JobHook] {
-        [
+        let volumes = VolumeHook(watchQuota: { [weak self] id in self?.watchQuota(of: id) })
+        return [
             EnvironmentHook(decrypt: decryptedSpecification),
             AgentAddressHook(),
             NamesHook(),
-            VolumeHook(watchQuota: { [weak self] id in self?.watchQuota(of: id) }),
+            volumes,
             ImageHook(host: host),
+            ImageVolumeHook(stateFolder: settings.stateFolder, volumes: volumes),
             ProvenanceHook(),
             FilesHook(host: host),
             ExtraContainersHook(host: host as? any ExtraContainerHost, decrypt: decryptedSpecification),

@@ -48,12 +48,6 @@ struct ImageHook: JobHook {
         guard record.specification.execution.hasImage else { return }
         plan.array = record.arrayID
         plan.image = try await host.image(for: plan)
-        // Only the node knows every kind of image.
-        guard record.isReplaceable,
-            let warning = plan.specification.warning(aboutImageVolumes: plan.image?.volumes ?? []),
-            !record.warnings.contains(warning)
-        else { return }
-        await context.warnAboutFiles(warning)
     }
 }
 

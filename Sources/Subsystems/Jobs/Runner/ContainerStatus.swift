@@ -32,7 +32,7 @@ struct ContainerStatus {
     var idleMeter = IdleMeter()
     var runQueueMeter = RunQueueMeter()
     var isFrozen = false
-    /// Whether a user has paused the container.
+    /// Whether the container is frozen for a pause or a full volume.
     var isPaused = false
     /// The time limit alarm last sent to the shim, which is unknown after an agent restart.
     var alarm: ContainerAlarm?
@@ -64,6 +64,8 @@ struct ContainerStatus {
     /// The last result of the `busy` command, with which an interactive workspace reports that it is in use.
     var isBusy: Bool?
     var writtenVolumes: [VolumeID] = []
+    /// The name of the volume for whose quota the container must be frozen, which does not wait for a leader.
+    var fullVolume: String?
     /// The exit to report if this agent kills the container.
     var killCause: ContainerExit?
     var suspendedGPUs: SuspendedGPUs?

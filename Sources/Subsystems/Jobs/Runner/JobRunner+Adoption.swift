@@ -37,6 +37,7 @@ extension JobRunner {
             // Pass no memory limit, so that it is written again: the previous agent's write may have been refused.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
             container?.isPaused = host.isPaused(key)
+            container?.fullVolume = record.fullVolume?.name
             container?.isAlarmUnknown = true
             hasUnrecordedCheckpoint = completedCheckpoint(of: record, among: stored) != nil
             await finishAdoption { [self] in await resumeAdopted(key, record, stored: stored) }

@@ -2,20 +2,29 @@ import JobModel
 import ClusterState
 import Logging
 
-// Pausing a container for its user.
+// Pausing a container for its user, or for a full volume.
 extension JobRunner {
     /// Takes the next step of pausing or resuming; false if there is none.
     ///
     /// A freeze is reported after it happens, and a thaw is reported before it happens. All the time that the job runs
     /// therefore counts against its time limit.
-    func reconcilePause(_ record: JobRecord) -> Bool {
+    func reconcilePause(_ record: JobRecord, _ state: ClusterState) -> Bool {
         guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
             record.state.mayHaveContainer
         else { return false }
         let key = status.key
-        let shouldPause = record.shouldBeFrozen
+        let shouldPause = record.shouldBeFrozen || status.fullVolume != nil && record.mayBeFrozen
         let isReported = (record.frozen != nil) == shouldPause
         let isApplied = status.isPaused == shouldPause
+        if status.fullVolume != record.fullVolume?.name, isApplied || !shouldPause {
+            let command = Command.volume(
+                .volumeFilled(job: key.job, incarnation: key.incarnation, name: status.fullVolume, time: now())
+            )
+            if state.versionRefusal(to: command) == nil {
+                runOperation(.pause) { [self] in await report([command]) }
+                return true
+            }
+        }
         guard !isReported || !isApplied else { return false }
         runOperation(.pause) { [self] in
             guard !isReported, isApplied || !shouldPause else { return await setPaused(shouldPause, of: key) }

@@ -158,7 +158,7 @@ import Waiting
         if record.specification.execution.isExternallyManaged, record.state.mayHaveContainer, record.node == node {
             return driver(for: record).start(record, ContainerKey(job: job, incarnation: record.incarnation))
         }
-        if reconcileGPUResume(record) || reconcilePause(record) { return }
+        if reconcileGPUResume(record) || reconcilePause(record, state) { return }
         let status = container
         if let migration = record.migration, let task = record.migrationTask(on: node),
             migrator.perform(task, record, migration)

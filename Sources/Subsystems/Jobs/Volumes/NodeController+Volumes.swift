@@ -52,7 +52,9 @@ extension NodeController {
             volumeTasks.watched[id] = false
             try? await Task.sleep(for: QuotaMonitor.period)
             isLast = writers(of: id).isEmpty && volumeTasks.watched[id] == false
-            guard let folder = await folder(ofVolume: id),
+            guard let folder = await folder(ofVolume: id) else { continue }
+            if watch.hasSpace(within: folder.volume.quota) { await setFull(false, id) }
+            guard
                 let space = await onThread({ try? FileSystem.space(at: folder.path) }),
                 watch.isDue(free: space.free, quota: folder.volume.quota, now: monotonicNow()) || isLast
             else { continue }
@@ -69,13 +71,12 @@ extension NodeController {
             }
             let used = QuotaMonitor.chargedBytes(of: use) + deleted
             if watch.isExceeded(by: used, of: volume, cost: monotonicNow() - began, now: monotonicNow()) {
-                await killWriters(of: id, as: .volumeFull(name: id.name, used: used, quota: volume.quota))
-                // Reset the quota monitor, so that the next job can run on the full volume to delete files.
-                watch = QuotaMonitor()
+                await setFull(true, id)
             }
             let measurement = Volume.Measurement(used: used, node: node, time: now())
             var measured = volume
             measured.measurement = measurement
+            if used > volume.quota { await killOverdueWriters(of: measured) }
             let change = abs(used.rawValue - volume.used.rawValue)
             if measured.state != volume.state || change > (isLast ? 0 : volume.quota.rawValue / 100) {
                 report(.volumeMeasured(id: id, number: volume.number, measurement: measurement))
@@ -96,16 +97,24 @@ extension NodeController {
         return await host.runtime.deletedBytes(in: mounts)
     }
 
-    private func killWriters(of id: VolumeID, as exit: ContainerExit) async {
-        await withTaskGroup(of: Void.self) { group in
-            for runner in writers(of: id) {
-                guard let key = runner.container?.key else { continue }
-                runner.container?.killCause = exit
-                group.addTask(name: "volume.kill") { [host] in
-                    await bestEffort("kill the writer of a full volume", of: key) {
-                        try await host.stop(key, grace: .zero)
-                    }
-                }
+    /// Freezes the volume's writers, or thaws those that are frozen for it.
+    private func setFull(_ isFull: Bool, _ id: VolumeID) async {
+        let changed = writers(of: id).filter { $0.container?.fullVolume == (isFull ? nil : id.name) }
+        guard !changed.isEmpty else { return }
+        for runner in changed { runner.container?.fullVolume = isFull ? id.name : nil }
+        await reconcile(changed.map(\.job))
+    }
+
+    /// Kills the writers that have been frozen for too long, or that fill the volume further while they are stopped.
+    private func killOverdueWriters(of volume: Volume) async {
+        let state = await newestState
+        for runner in writers(of: volume.id) where runner.container?.fullVolume == volume.id.name {
+            guard let key = runner.container?.key, let record = state.job(key.job) else { continue }
+            let isOverdue = record.fullVolume.map { now() - $0.since > FullVolume.timeout } ?? false
+            guard isOverdue || record.state == .stopping && volume.state == .locked else { continue }
+            runner.container?.killCause = .volumeFull(name: volume.id.name, used: volume.used, quota: volume.quota)
+            await bestEffort("kill the writer of a full volume", of: key) { [host] in
+                try await host.stop(key, grace: .zero)
             }
         }
     }

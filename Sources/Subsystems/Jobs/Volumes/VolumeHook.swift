@@ -25,8 +25,11 @@ struct VolumeHook: JobHook {
     }
 
     func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+        // An instance may have got the volumes of its image during the start.
+        let record = await context.newestState.job(record.id) ?? record
         let written = record.writtenVolumes
         context.container?.writtenVolumes = written
+        context.container?.fullVolume = record.fullVolume?.name
         for id in written { watchQuota(id) }
     }
 
