@@ -113,6 +113,13 @@ extension FileService {
                 return kept.isFiles ? "discarded its kept files" : "discarded its kept output"
             }
         } catch let failure as RPCFailure where failure.code == .notFound && !jobs.isEmpty {}
+        // One name must not delete the files of one job and the checkpoint of another.
+        jobs.removeAll { job in
+            !request.all
+                && reply.outputs.contains {
+                    $0.user != job.submitter.rawValue || $0.name == job.specification.name && $0.job != job.id.rawValue
+                }
+        }
         reply = reply.separatingFiles
         reply.checkpoints = try await mappingErrors { try await discardCheckpoints(of: jobs, for: call) }
         if jobs.count == Self.keptCheckpointLimit { reply.isPartial = true }
@@ -216,6 +223,10 @@ extension FileService {
         if call.method != .keptDiscard {
             let wantsFiles = call.method == .keptFetch && (!request.path.isEmpty || files?.id == request.job)
             found.outputs.removeAll { $0.isFiles != wantsFiles }
+        } else if !request.all {
+            // Among jobs of one name, the one with kept output is meant.
+            let jobs = Dictionary(grouping: found.outputs.filter { !$0.isFiles }, by: \.name)
+            found.outputs.removeAll { kept in jobs[kept.name]?.contains { $0.job == kept.job } == false }
         }
         // Prefer the caller's own job. Only administrators may do more than fetch another user's output.
         let ownOutputs = found.outputs.filter { $0.user == call.peer.commonName }

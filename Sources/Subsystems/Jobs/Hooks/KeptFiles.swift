@@ -33,7 +33,7 @@ extension JobRecord {
     ///
     /// This is decided before the exit is reported, so that the files are there once the job has ended.
     package func filesToKeep(after exit: ContainerExit, lacksOutput: Bool, at time: Timestamp) -> KeptFiles.Scope? {
-        guard mayKeepFiles else { return nil }
+        guard mayKeepFiles, !continuesWithNextStep(after: exit) else { return nil }
         // This job has filled the node's disk, which would stay full for all users.
         if case .outOfDisk(_, nil, _) = exit { return nil }
         if isInDoubt || datasets?.denial != nil || request?.isCancel == true { return .layer }
