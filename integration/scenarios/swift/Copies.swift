@@ -95,10 +95,19 @@ private struct CopyStory {
         try await exportAndImport(job, from: home, to: next)
         try await drain(next, of: job)
         try await home.ask { try await $0.cancel(job) }
+        let kept = try await run.eventually("the end of the job, with one checkpoint") {
+            let shown = try await home.ask { try await $0.job(job) }
+            return shown.job.state == "cancelled" && shown.checkpoints.count == 1 ? shown.checkpoints[0] : nil
+        }
+        var removal = WireCheckpointRemoveRequest()
+        removal.job.nameOrID = job
+        removal.generation = kept.generation
+        removal.force = true
+        _ = try await home.ask { [removal] in try await $0.call(.checkpointRemove, removal) }
         _ = try await run.eventually("no files of the job anywhere", within: .seconds(30), every: .milliseconds(250)) {
             cluster.agents.allSatisfy { generations(of: job, on: $0).isEmpty } ? true : nil
         }
-        chapter("the job is cancelled, and its checkpoints are gone from every disk")
+        chapter("the cancelled job keeps one checkpoint, whose removal clears every disk")
         for agent in cluster.agents { try await agent.end(SIGTERM) }
     }
 

@@ -75,7 +75,7 @@ struct Shares: Scenario {
         try await done("job migrate long --to \(second.name)", "job pause long")
         let moved = try await job("long", is: "running", halt: "paused")
         try expect(moved.runSeconds > paused.runSeconds, "after the move: \(moved)")
-        try await done("job update long --time-limit \(moved.runSeconds + 6)s", "job release next", "job resume long")
+        try await done("job update long --time-limit \(moved.runSeconds + 8)s", "job release next", "job resume long")
         try await run.eventually("the thaw") {
             let hasProcesses = try !second.processes(of: moved.id).isEmpty
             try expectInTime(hasProcesses, "its time was over before its agent could be killed")
@@ -96,7 +96,7 @@ struct Shares: Scenario {
         try await agent.ask { try await $0.call(.sharesShow) }.accounts.first?.used.vcpus ?? 0
     }
 
-    /// By what the program itself has seen, after it was resumed with 6 s left.
+    /// By what the program itself has seen, after it was resumed with 8 s left.
     private func expectPunctual(_ job: WireJobSummary, asking agent: AgentProcess, _ run: ScenarioRun) async throws {
         let (story, lines) = try await agent.ask { (try await $0.decisions(job.id), try await $0.output(job.id)) }
         let resumed = story.last { $0.sentence.hasPrefix("Resumed") }?.timeUnixSeconds ?? 0
@@ -106,7 +106,7 @@ struct Shares: Scenario {
         let (warned, last) = (moments("warned "), moments("at ").max() ?? 0)
         let seen = "warned after \(warned.map { $0.text(decimals: 2) }) s, last heard after \(last.text(decimals: 2)) s"
         run.note(seen)
-        try expect(warned.count <= 1 && warned.allSatisfy { $0 > 3.99 } && job.endedUnixSeconds - resumed > 5.99, seen)
-        try expectInTime(warned.first ?? 9 < 5 && last < 7, seen)
+        try expect(warned.count <= 1 && warned.allSatisfy { $0 > 5.99 } && job.endedUnixSeconds - resumed > 7.99, seen)
+        try expectInTime(warned.first ?? 9 < 7 && last < 9, seen)
     }
 }

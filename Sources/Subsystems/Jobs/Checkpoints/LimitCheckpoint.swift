@@ -17,8 +17,6 @@ struct LimitCheckpoint: Equatable {
         case over
     }
 
-    /// How far the alarm is kept ahead before the checkpoint is due, and while it is taken.
-    private static let postponement = (before: Duration.seconds(10), during: Duration.seconds(30))
     /// The time that a new alarm needs to reach the shim.
     private static let margin = Duration.milliseconds(100)
     /// How much the run times of a gang's members may differ.
@@ -69,8 +67,13 @@ struct LimitCheckpoint: Equatable {
         } else if phase == .waiting, now >= dueTime {
             phase = .due(since: now, generation: record.lastGeneration)
         }
-        let ahead = isDue ? Self.postponement.during : Self.postponement.before
-        delay = isPossible && phase != .over ? max(.zero, now + ahead - firstSignal) : .zero
+        delay = isPossible && phase != .over ? max(.zero, now + postponement(of: record) - firstSignal) : .zero
+    }
+
+    /// How far the alarm is kept ahead, which is how long a busy agent may stall, and how late a dead one makes it.
+    private func postponement(of record: JobRecord) -> Duration {
+        let share = (record.specification.scheduling.timeLimit ?? .zero) / 20
+        return isDue ? .seconds(30) : min(.seconds(10), max(.seconds(3), share))
     }
 
     /// Whether the checkpoint is stored, has failed, or has taken too long.
