@@ -6,8 +6,8 @@ import signal
 from pathlib import Path
 
 from cluster import NOBODY, Cluster, is_running, restorable_unix_user
+from engines import slurm_commands
 from engines.engine import await_voters
-from engines.slurm_commands import Shell
 from expectations import eventually, expect, expect_equal, note
 from programs.job import Job, send
 
@@ -28,6 +28,14 @@ for (step in 1:300) {
 }
 writeLines(format(state, digits = 15), "result.txt")
 """
+
+
+class Shell(slurm_commands.Shell):
+    """Ada's shell in a folder whose files are tracked."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        (cluster.folder / ".godwit-no-rollback").unlink(missing_ok=True)
 
 
 class Work(Job):
@@ -189,12 +197,9 @@ def r_script(cluster: Cluster) -> None:
     job.await_lines("trace.txt", len(lines(job.shell.folder / "trace.txt")) + 25)
     job.lose_node()
     job.expect_end("TIMEOUT")
-    printed = job.shell(f"godwit job restart {job.name} --from-checkpoint --time-limit 1h --output json")
-    continued = Work(job.shell, json.loads(printed)["job"]["id"])
-    cluster.jobs.append(continued.name)
-    continued.name = str(continued.summary()["number"])
-    continued.expect_end("COMPLETED")
-    wanted, found = files(undisturbed), files(continued)
+    job.shell(f"godwit job restart {job.name} --from-checkpoint --time-limit 1h")
+    job.expect_end("COMPLETED")
+    wanted, found = files(undisturbed), files(job)
     differing = sorted(name for name in wanted.keys() | found.keys() if wanted.get(name) != found.get(name))
     expect_equal("the files that differ", differing, [])
 

@@ -35,6 +35,8 @@ class Function:
                 {"source": "/usr", "target": "/usr", "readOnly": True},
                 {"source": str(self.shared), "target": "/shared"},
             ],
+            # What a failed call leaves in /shared is evidence.
+            "checkpoint": {"keepFiles": True},
             "resources": {"cpus": 0.25},
             "trigger": {"folder": str(self.inbox), "settle": "1s", **keys.pop("trigger", {})},
             "output": {"to": str(self.results)},

@@ -71,7 +71,7 @@ def warm(cluster: Cluster) -> None:
     await_voters(cluster)
     server = model_server(cluster, "server")
     function = Function(cluster, "warm", service="server", servicePath="/slow/5000", constraints={"node": "north2"})
-    for key in ("image", "command", "mounts", "resources"):
+    for key in ("image", "command", "mounts", "checkpoint", "resources"):
         del function.document[key]
     function.drop("a")
     function.apply()

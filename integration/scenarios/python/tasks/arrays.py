@@ -36,6 +36,8 @@ class Array:
             "image": {"rootfs": str(root)},
             "command": ["/bin/sh", "-c", prologue + script],
             "mounts": mounts,
+            # Each run leaves a line in /shared, also one that is repeated.
+            "checkpoint": {"recovery": "restart"},
             "array": {"indices": f"0-{count - 1}", "reuse": True} | keys.pop("array", {}),
         }
         cluster.jobs.append(name)

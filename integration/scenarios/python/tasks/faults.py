@@ -160,10 +160,9 @@ def lost_node(cluster: Cluster) -> None:
 
 
 def lost_block(cluster: Cluster) -> None:
-    """The tasks of a lost block run in a new block, also if their files are rolled back before they start."""
+    """Tasks that a lost node may have run are in doubt, unless their user has asked for restarts; none runs twice."""
     await_cluster(cluster)
-    # Nothing changes in the mounted folder, so a rollback finds no conflict, and goes ahead.
-    array = Array(cluster, "quiet", 200, command=["/bin/true"], array={"atOnce": 1, "reuse": False})
+    array = Array(cluster, "unasked", 400, "sleep 0.05", array={"atOnce": 1}, checkpoint={})
     eventually("50 tasks", lambda: array.show()["job"]["counts"].get("done", 0) >= 50, 90)
     job = array.show()["job"]["id"]
 
@@ -174,7 +173,9 @@ def lost_block(cluster: Cluster) -> None:
     node.kill()
     eventually("the end of the array", lambda: "endedUnixSeconds" in array.show()["job"], 240, 0.5)
     node.start()
-    expect(array.show()["job"]["counts"].get("done") == array.count, f"{array.show().get('failedTasks')} failed")
+    shown = array.show()
+    expect("resultInDoubt" in json.dumps(shown.get("failedTasks")), f"no task is in doubt: {shown['job']['counts']}")
+    expect(len(set(array.runs())) == len(array.runs()), "tasks ran twice")
 
 
 def killed_agents_with_addresses(cluster: Cluster) -> None:
