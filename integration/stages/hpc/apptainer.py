@@ -70,7 +70,7 @@ def files(world: World) -> None:
         "files": [{"text": "given\n", "to": "/in/text"}],
         "mounts": [{"source": str(shared), "target": "/shared"}],
     }
-    for name, paths in (("first", ["/data/old/*", "/out"]), ("second", ["/data/old/*", "/etc/*"])):
+    for name, paths in (("first", ["/data/old/*", "/out"]), ("second", [{"path": path, "optional": True} for path in ("/data/old/*", "/etc/*")])):
         output = world.user_home / name
         job = NODE[0].start(
             name, script if name == "first" else "cat file", output={"to": str(output), "paths": paths}, **keys

@@ -73,25 +73,29 @@ def withdrawal(cluster: Cluster) -> None:
     expect(list(states(carl.ask("dataset lineage model --up")))[-1] == "scans@1", "the lineage ends early")
     expect(not any(job["command"] for job in ada.ask("dataset lineage scans")["jobs"]), "ada sees private commands")
 
+    bob.await_state(bob.submit("broken", "scans", f"{COPY}; exit 1", retries={"limit": 0}), "failed")
+    bob.run(f"job fetch broken --path /result {cluster.folder}/broken")
+
     planned = ada.ask("dataset withdraw scans@1 --dry-run")
     expect((planned["affectedCount"], planned["stoppedJobs"]) == (4, 1), str(planned))
     carl.await_log("predict")
     expect("model@1" in ada.run("dataset withdraw scans@1"), "the withdrawal does not name the model")
     carl.await_state("predict", "failed", "derived from scans@1")
     carl.refused_job("model", "invalid")
+    eventually("the deletion of kept files", lambda: not bob.ask("output list broken").get("files"))
     for line in (f"dataset get model {cluster.folder}/taken", "job logs predict"):
         carl.refused(line, "invalid")
     expect(any("model@1 is invalid" in line for line in carl.ask("status")["warnings"]), "carl is not told")
     graph = ada.ask("dataset lineage scans@1 --down")
     expect(list(states(graph).values()) == ["withdrawn", "removed", "invalid", "invalid"], str(graph))
-    expect([job["invalid"] for job in graph["jobs"]] == [True] * 4, str(graph))
+    expect([job["invalid"] for job in graph["jobs"]] == [True] * 5, str(graph))
     for line in ("list", "show model", "lineage model"):
         expect("invalid" in carl.run(f"dataset {line}"), f"`dataset {line}` does not say that the model is invalid")
 
     python = subprocess.check_output([Path(__file__).with_name("install-prov")], text=True).strip()
     text = subprocess.check_output([python, "-c", READ_PROV], input=ada.run("dataset lineage scans -o prov"), text=True)
     counts = [text.count(f" {kind}(") for kind in ("entity", "activity", "agent", "used", "wasInvalidatedBy")]
-    expect(counts == [4, 4, 3, 4, 4] and "wasDerivedFrom(dataset:model@1, dataset:features@1" in text, text)
+    expect(counts == [4, 5, 3, 5, 4] and "wasDerivedFrom(dataset:model@1, dataset:features@1" in text, text)
 
 
 def registry_image(cluster: Cluster) -> None:

@@ -77,20 +77,22 @@ def personal(cluster: Cluster) -> None:
 
 
 def failed_output(cluster: Cluster) -> None:
-    """With `always`, failed and cancelled jobs write their version, and a job that writes nothing completes."""
+    """With `always`, failed and cancelled jobs write a version that is not the newest; a missing path fails a job."""
     ada = User(cluster, "ada")
     ada.run(f"dataset update ada~code {make_folder(cluster, 'code', {'a': 'given'})}")
     output = {"dataset": "ada~results", "paths": ["/data/out"], "always": True}
     keys: dict[str, Any] = {"datasets": copy_of("ada~code"), "output": output, "retries": {"limit": 0}, "user": "1000"}
     script = "cd /data && echo changed >>a && mkdir out && cp a out/"
     ada.await_state(ada.submit("fails", "", f"{script} && exit 3", **keys), "failed")
-    expect(download(ada, "ada~results") == {"out/a": "givenchanged\n"}, "the failed job's result differs")
+    expect(download(ada, "ada~results@1") == {"out/a": "givenchanged\n"}, "the failed job's result differs")
     ada.await_log(job := ada.submit("stops", "", f"{script}b && echo ready && exec sleep 600", **keys), "ready")
     ada.run(f"job cancel {job} --grace 1ms")
     ada.await_state(job, "cancelled")
-    expect(download(ada, "ada~results") == {"out/b": "givenchanged\n"}, "the cancelled job's result differs")
-    summary = ada.await_state(ada.submit("empty", "", "true", **keys), "completed")
-    expect(summary.get("outputWarning"), "a job without results has no warning")
+    expect(download(ada, "ada~results@2") == {"out/b": "givenchanged\n"}, "the cancelled job's result differs")
+    states = [version["state"] for version in ada.ask("dataset show ada~results")["dataset"]["versions"]]
+    expect(states == ["incomplete"] * 2, f"the versions are {states}")
+    summary = ada.await_state(ada.submit("empty", "", "true", **keys), "failed")
+    expect("wrote nothing" in summary["message"], summary["message"])
     ada.await_state(ada.submit("plain", "", f"{script} && exit 3", **keys | {"output": output | {"always": False}}), "failed")
     expect(ada.ask("dataset show ada~results")["dataset"]["versionCount"] == 2, "there is a further version")
 

@@ -37,7 +37,7 @@ def sparse_file(path: Path, mebibytes: int) -> Path:
 
 
 def kept_output(cluster: Cluster) -> None:
-    """Output that cannot be stored is kept up to the user's share, and discarding it makes room."""
+    """Output is kept also above the user's share; then only that user's jobs wait, until some is discarded."""
     with small_disk(cluster), tempfile.TemporaryDirectory() as folder:
         os.chown(folder, 1234, 1234)
         cluster.admin("access", "unix-users", "set", "ada", "1234:1234")
@@ -49,11 +49,15 @@ def kept_output(cluster: Cluster) -> None:
             job = Job(cluster, "ada", name, "/tenant", "leave", 150, output={"to": folder, "paths": ["/fill"]})
             return job.await_state("failed")["message"]
 
-        for name in ("first", "second"):
+        for name in ("first", "second", "third"):
             expect("keeps it" in (message := fate(name)), message)
-        expect(TOO_MUCH in (message := fate("third")) and "It is lost" in message, message)
-        cluster.godwit("output", "discard", "first", user="ada")
-        expect("keeps it" in (message := fate("fourth")), message)
+        eventually("the node's report", lambda: "godwit-full-shares" in str(cluster.admin("node", "list", "-o", "json")))
+        waiting = Job(cluster, "ada", "fourth", "/tenant", "leave", 1)
+        eventually("the remedy", lambda: "godwit output remove" in waiting.summary().get("message", ""))
+        Job(cluster, "cy", "meanwhile", "/tenant", "leave", 1).await_state("completed")
+        expect(waiting.summary()["state"] == "queued", "the job has not waited")
+        cluster.godwit("output", "remove", "first", user="ada")
+        waiting.await_state("completed")
 
 
 def uploads(cluster: Cluster) -> None:

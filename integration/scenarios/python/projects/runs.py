@@ -121,7 +121,7 @@ def own_image(cluster: Cluster) -> None:
     folder = python_project(cluster, "plain", {"requirements.txt": "no-such-package\n", "notes.csv": "mine"})
     image = ("python:3.12-slim", "--")
     errors = folder.run("--fetch", "outt", *image, "touch", "out", status=1)[1]
-    expect("wrote nothing at /project/outt" in errors and "are lost" in errors, f"no explanation: {errors}")
+    expect("wrote nothing at /project/outt" in errors and "--path" in errors, f"no explanation: {errors}")
     with folder.start("run", "--project", ".", "--time-limit", "5s", *image, "sleep", "99") as run:
         errors = run.finish(None)[1]
     expect("`--time-limit`" in errors, f"the option is not named: {errors}")
@@ -131,6 +131,28 @@ def own_image(cluster: Cluster) -> None:
     expect_equal("the file", folder.read("notes.csv"), "it\n")
     cluster.godwit("job", "fetch", "edit", cluster.folder / "other", user="ada", status=3)
     expect_equal("the builds", folder.builds(), [])
+
+
+def kept_files(cluster: Cluster) -> None:
+    """A mistyped --fetch fails and loses nothing, a run without one keeps its changes, and no edit is replaced."""
+    folder = python_project(cluster, "typo", {"notes": "mine", "code": "1"})
+    program = ("python:3.12-slim", "--", "sh", "-c", "mkdir results; echo 42 > results/a; echo it > notes; echo t > /tmp/t")
+    errors = " ".join(folder.run("--name", "typo", "--fetch", "result", *program, status=1)[1].split())
+    expect("It did write /project/results/" in errors and "--path PATH" in errors, f"no remedy: {errors}")
+    errors = folder.godwit("job", "fetch", "typo", "--path", "code", status=3)[1]
+    expect("/project/results/" in errors, f"the kept files are not listed: {errors}")
+    folder.godwit("job", "fetch", "typo", "--path", ".", status=1)
+    expect_equal("the user's own file", folder.read("notes"), "mine")
+    folder.godwit("job", "fetch", "typo", "--path", "results", "--path", "/tmp/t")
+    expect_equal("the files", [folder.read("results/a"), folder.read("t")], ["42\n", "t\n"])
+    cluster.godwit("job", "fetch", "typo", "--path", ".", cluster.folder / "other", user="ada", status=3)
+
+    errors = folder.run("--name", "plain-run", *program)[1]
+    expect("job fetch plain-run --path" in errors, f"no hint: {errors}")
+    folder.godwit("job", "fetch", "plain-run", "--path", ".", "all")
+    expect_equal("the changed files", sorted(path.name for path in folder.folder.glob("all/[a-z]*")), ["notes", "results"])
+    folder.godwit("output", "remove", "--all")
+    folder.godwit("job", "fetch", "plain-run", "--path", ".", status=3)
 
 
 def prebuilt(cluster: Cluster) -> None:
@@ -146,5 +168,6 @@ def prebuilt(cluster: Cluster) -> None:
 
 CHECKS = (
     *(scikit_learn, changed_line, closed_laptop, two_at_once, interrupted, failed_build, own_image, prebuilt),
+    kept_files,
     *(workflow, schedule, service, compose, from_git),
 )
