@@ -31,7 +31,7 @@ let scenarios: [any Scenario.Type] = [
     GPULimitsAndHealth.self, GPUSharing.self, GPUWorkloads.self, GPUCheckpoints.self, GPUMigrationCrashes.self,
     GPUDriverFiles.self, RemoteGPUs.self, RemoteGPUBenchmark.self, NestedContainers.self,
     StoredFiles.self,
-    Volumes.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
+    Volumes.self, Doubts.self, WebData.self, RecoveredFiles.self, RecoveredPrograms.self, TrackingBenchmark.self,
     FunctionsInAWS.self,
     FunctionFolders.self, FunctionsOfOSCAR.self, FunctionBurst.self, DatasetContent.self, UnknownData.self,
     DatasetUploads.self, DatasetBenchmark.self,

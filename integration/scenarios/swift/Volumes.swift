@@ -11,6 +11,17 @@ struct Volumes: PythonScenario {
     static let isLong = true
 }
 
+/// Jobs whose files cannot be put back after a crash.
+struct Doubts: PythonScenario {
+    static let name = "Doubts"
+    static let promise = "a job whose result is in doubt fails, and nothing follows it until its owner accepts it"
+    static let folder = "isolation"
+    static let module = "doubts"
+    static let nodes = ["north1", "north2"]
+    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true"]
+    static let isLong = true
+}
+
 /// The page's views of data.
 struct WebData: BrowserScenario {
     static let name = "WebData"

@@ -64,6 +64,9 @@ class Writer:
 
     def await_round(self, number: int) -> Process:
         def reached() -> Process:
+            # The doubt then stays as a warning, which the checks look for.
+            if self.job.summary().get("stateReason", {}).get("code") == "resultInDoubt":
+                self.job.command("accept")
             process = self.job.process()
             expect_equal("the round", process.node.run(f"cat {process.root}/tmp/round"), str(number))
             return process
@@ -105,7 +108,7 @@ def files_after_kill(setting: Setting) -> None:
 
 
 def files_after_power_cut(setting: Setting) -> None:
-    """After a power cut, a Unix user's files are those of an undisturbed run, or a warning names them."""
+    """After a power cut, a Unix user's files are those of an undisturbed run, or the job fails and names them."""
     writer = Writer(setting)
     # Some of the second round reaches the disk, and the rest may not.
     writer.node.run(f"sync {writer.home}/data/closed.log {writer.volume}/sum")

@@ -160,7 +160,7 @@ def migration(cluster: Cluster) -> None:
 
 
 def changed_files(cluster: Cluster) -> None:
-    """A job is restored although its file has grown; after other changes an error or a warning names the file."""
+    """A job is restored although its file has grown; after other changes an error or its failure names the file."""
     for name, portable in {"grown": False, "grown-portable": True}.items():
         volume = Volume(cluster, name)
         job = volume.start(COUNT, checkpoint={"portable": portable})
@@ -180,8 +180,10 @@ def changed_files(cluster: Cluster) -> None:
     eventually("its file", (volume.folder / "database").exists)
     job.command("checkpoint", "--stop")
     (volume.folder / "database").write_text("new")
-    job.command("restore")
-    eventually("the warning", lambda: "/v/database" in str(job.summary().get("warnings")))
+    cluster.attempt("job", "restore", job.id, user="ada")
+    expect("/v/database" in job.await_state("failed")["message"], "the failure does not name the file")
+    job.command("accept")
+    job.await_state("running")
     expect(volume.lines("database") == ["new"], "somebody else's change was undone")
     job.command("restore", "--from-beginning")
     job.await_state("running")
