@@ -125,6 +125,7 @@ struct DoubtTests {
         flow.bench.apply(.report(of: try flow["a[0]"].id, at: 0))
         for index in 0..<2 { try flow.run("a[\(index)]") }
         #expect(try flow["a"].state == .failed)
+        #expect(try flow["a"].message.contains("`godwit job accept 'a'`"))
         #expect(try flow["b"].state == .cancelled)
     }
 

@@ -48,7 +48,11 @@ extension JobEvent {
     /// All children of an array, schedule or workflow have ended; `summary` gives their numbers by outcome.
     static func childrenEnded(of job: JobRecord, _ summary: String, hasFailures: Bool) -> Self {
         guard hasFailures else { return Self(.completed, summary) }
-        let remedy = " `godwit job restart '\(job.specification.name)' --failed` runs the failed ones again."
+        let name = job.specification.name
+        var remedy = " `godwit job restart '\(name)' --failed` runs the failed ones again."
+        if job.tasks?.runs.contains(where: \.status.isInDoubt) == true {
+            remedy += " Some are in doubt: delete their results first, or keep them with `godwit job accept '\(name)'`."
+        }
         return Self(.failed, job.flow?.schedule == nil ? summary + remedy : summary)
     }
 

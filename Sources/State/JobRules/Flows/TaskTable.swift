@@ -14,6 +14,8 @@ package struct TaskStatus: Sendable, Equatable {
         case outOfMemory = "m"
         /// The task failed without an exit code or signal.
         case failed = "f"
+        /// The task failed with the reason `resultInDoubt`; stored since state format 12.
+        case inDoubt = "q"
         case cancelled = "c"
     }
 
@@ -28,17 +30,20 @@ package struct TaskStatus: Sendable, Equatable {
         switch kind {
         case .implicit, .recorded: nil
         case .completed: .completed
-        case .exited, .signalled, .outOfMemory, .failed: .failed
+        case .exited, .signalled, .outOfMemory, .failed, .inDoubt: .failed
         case .cancelled: .cancelled
         }
     }
+
+    /// Whether the task failed because its result is in doubt.
+    package var isInDoubt: Bool { kind == .inDoubt }
 
     /// How its last container ended.
     package var exit: ContainerExit? {
         switch kind {
         case .completed, .exited: .exited(code: Int32(code))
         case .signalled, .outOfMemory: .signalled(number: Int32(code), isOutOfMemory: kind == .outOfMemory)
-        case .implicit, .recorded, .failed, .cancelled: nil
+        case .implicit, .recorded, .failed, .inDoubt, .cancelled: nil
         }
     }
 
@@ -46,6 +51,7 @@ package struct TaskStatus: Sendable, Equatable {
         switch (task.state, task.lastExit) {
         case (.completed, _): kind = .completed
         case (.cancelled, _): kind = .cancelled
+        case (.failed, _) where task.doubts?.end != nil: kind = .inDoubt
         case (.failed, .exited(let number)):
             kind = .exited
             code = UInt8(clamping: number)

@@ -48,13 +48,13 @@ extension JobRecord {
                 switch mark.exit {
                 case .exited(let code): "exit code \(code)"
                 case .signalled(let number, let isOutOfMemory): isOutOfMemory ? "out of memory" : "signal \(number)"
-                default: mark.end?.rawValue ?? ""
+                default: mark.isInDoubt ? "result in doubt" : mark.end?.rawValue ?? ""
                 }
             groups[end, default: []].append(positions)
             reasons[end] =
                 switch mark.exit {
                 case .exited, .signalled: mark.exit?.reason(on: nil)
-                default: Reason(Reason.Code(rawValue: end))
+                default: Reason(mark.isInDoubt ? .resultInDoubt : Reason.Code(rawValue: end))
                 }
         }
         return groups.sorted { $0.key < $1.key }.map { end, runs in
