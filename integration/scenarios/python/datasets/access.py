@@ -39,7 +39,9 @@ def grants(cluster: Cluster) -> None:
 
     expect(ada.ask("dataset revoke scans --user bob")["stoppedJobs"] == 1, "the revocation stops no job")
     bob.await_state(job, "failed", "has ended")
-    eventually("the deletion of the checkpoint", lambda: not bob.ask(f"job show {job}").get("checkpoints"))
+    expect(bob.ask(f"job show {job}").get("checkpoints"), "the checkpoint is deleted")
+    bob.refused(f"checkpoint export {job} --file {target}", "may not read")
+    bob.refused(f"job restart {job} --from-checkpoint", "no dataset")
     bob.refused(f"job logs {job}", "may not read")
     bob.refused(f"job restart {job}", "no dataset")
     expect(not bob.ask("dataset show result")["dataset"]["versions"], "the stopped job has stored its output")

@@ -174,6 +174,61 @@ def steps_and_arrays(cluster: Cluster) -> None:
             expect_equal("the other task's rows", lines(shell.folder / "rows2"), ALL_ROWS)
 
 
+def continued(job: Work, options: str = "--time-limit 10m") -> None:
+    job.shell(f"godwit job restart {job.name} --from-checkpoint {options}")
+    job.expect_end("COMPLETED")
+
+
+def time_limit(cluster: Cluster) -> None:
+    """A script continues after a restart of its agent, then on another node, and its SIGTERM handler is undone."""
+    await_voters(cluster)
+    shell = Shell(cluster)
+    counting = ROWS.replace("sleep 0.25", "echo $i; sleep 0.5")
+    script = f"#GODWIT timeLimit=8s\ntrap 'rm rows; echo stopped | tee stopped; exit' TERM\n{counting}"
+    job = Work(shell, submit(shell, "-o out", script))
+    job.expect_end("TIMEOUT")
+    command = f"godwit job restart {job.name} --from-checkpoint"
+    expect(command in job.summary()["message"], job.summary()["message"])
+    expect(command in lines(shell.folder / "out")[-1], f"the output ends with {lines(shell.folder / 'out')[-3:]}")
+    expect((shell.folder / "stopped").exists(), "the script got no SIGTERM")
+
+    node = cluster.nodes[job.summary()["node"]]
+    node.kill()
+    node.start()
+    eventually("the continuation", lambda: shell(command))
+    job.expect_end("TIMEOUT")
+    last = job.summary()["node"]
+    cluster.admin("node", "cordon", last)
+    continued(job)
+    cluster.admin("node", "undrain", last)
+    expect(job.summary()["node"] != last, "it has not changed its node")
+    expect_equal("the files", sorted(path.name for path in shell.folder.iterdir()), ["job.sh", "out", "rows"])
+    for file in ("rows", "out"):
+        expect_equal(file, lines(shell.folder / file), ALL_ROWS)
+    expect("has no checkpoint" in shell(command, status=1), "a completed job has a checkpoint")
+
+
+def time_limit_of_tasks(cluster: Cluster) -> None:
+    """One command continues the tasks of an array, and a job on two nodes."""
+    await_voters(cluster)
+    shell = Shell(cluster)
+    array = submit(shell, "-o out%a -a 1-2", f"#GODWIT timeLimit=6s\n{ROWS}")
+    shell.await_state(array, "TIMEOUT\nTIMEOUT")
+    shell(f"godwit job restart {array} --from-checkpoint --time-limit 10m")
+    for task in (1, 2):
+        Work(shell, f"{array}_{task}").expect_end("COMPLETED")
+        expect_equal("the rows", lines(shell.folder / f"rows{task}"), ALL_ROWS)
+        expect_equal("the output", lines(shell.folder / f"out{task}"), [])
+
+    shell = Shell(cluster)
+    (shell.folder / "rows.sh").write_text(ROWS.replace("SLURM_ARRAY_TASK_ID", "SLURM_NODEID"))
+    job = Work(shell, submit(shell, "-o out -N 2", "#GODWIT timeLimit=8s\nsrun bash rows.sh"))
+    job.expect_end("TIMEOUT")
+    continued(job)
+    for member in (0, 1):
+        expect_equal("the rows", lines(shell.folder / f"rows{member}"), ALL_ROWS)
+
+
 def r_script(cluster: Cluster) -> None:
     """An R script loses its node, reaches its time limit, is continued, and has the files of an undisturbed run."""
     if not shutil.which("Rscript"):
@@ -204,4 +259,5 @@ def r_script(cluster: Cluster) -> None:
     expect_equal("the files that differ", differing, [])
 
 
-CHECKS = [killed_container, requeue, no_journal, function_retries, steps_and_arrays, lost_node, r_script]
+CHECKS = [killed_container, requeue, no_journal, function_retries, steps_and_arrays, lost_node]
+CHECKS += [time_limit, time_limit_of_tasks, r_script]
