@@ -29,6 +29,12 @@ struct RerunFilesTests {
         }
     }
 
+    @Test func aJobThatRunsOnAfterTheCheckpointAtItsTimeLimitIsTracked() throws {
+        let limited = Self.job.with("checkpoint", ["recovery": "fail"]).with("timeLimit", "1h")
+        #expect(try !parse(limited).tracksFiles)
+        #expect(try parse(limited.with("stop", ["atTimeLimit": true])).tracksFiles)
+    }
+
     @Test func onlyRetriesThatNobodyAskedForAreRolledBack() throws {
         #expect(try parse(Self.function).rollsBackRetries)
         #expect(try parse(Self.function.with("checkpoint", ["recovery": "fail"])).tracksFiles)

@@ -29,7 +29,7 @@ extension JobSpecification {
 
     /// Whether the job's writes are journaled, so that they can be undone.
     package var tracksFiles: Bool {
-        (rollsBackRestarts || comparesFiles && isRestorable) && trackingBlocker == nil
+        (rollsBackRestarts || comparesFiles && (isRestorable || runsOnAfterLastCheckpoint)) && trackingBlocker == nil
     }
 
     /// Why the job's writes cannot be journaled, or nil if they can.
@@ -44,6 +44,17 @@ extension JobSpecification {
     /// Keeps restarts and retries that are only defaults from running the job on its half-written files.
     package mutating func rollBackByDefault() {
         if keepsFiles == nil, comparesFiles { keepsFiles = false }
+    }
+
+    /// Whether the job gets a checkpoint at its time limit, whatever its `checkpoint.recovery`.
+    package var checkpointsAtTimeLimit: Bool {
+        scheduling.timeLimit != nil && checkpointBlocker == nil && !resources.hasUnsavableGPUs
+            && container.isAttended != true && !execution.isExternallyManaged
+    }
+
+    /// Whether the program can still write between the checkpoint at its time limit and its end.
+    private var runsOnAfterLastCheckpoint: Bool {
+        checkpointsAtTimeLimit && (timeLimitGrace != nil || scheduling.warning != nil || gang != nil)
     }
 
     private var isRestorable: Bool {

@@ -96,11 +96,9 @@ extension JobRunner {
     /// Postpones the time limit while the job's last checkpoint is near or is being taken.
     func advanceLimitCheckpoint(_ record: JobRecord, in state: ClusterState, at moment: Timestamp) {
         guard let status = container, status.exit == nil, status.limitCheckpoint.alarm != nil else { return }
-        let job = record.specification
         let isPossible =
             state.has(.keptCheckpoints) && state.attemptOwner(of: record).isContinuable
-            && supportsCheckpoints(of: record)
-            && job.checkpointBlocker == nil && !job.resources.hasUnsavableGPUs && job.container.isAttended != true
+            && record.specification.checkpointsAtTimeLimit && supportsCheckpoints(of: record)
             && record.incarnation == status.key.incarnation
             && (record.state == .running || record.state == .checkpointing)
         let memory = status.recentSamples.last?.memory ?? .zero
