@@ -26,14 +26,16 @@ struct KeptFilesTests {
         #expect(scope(.exited(code: 0)) == nil)
         #expect(scope(.exited(code: 0), lacksOutput: true) == .layer)
         #expect(scope(.exited(code: 1)) == .layer)
-        #expect(scope(.lost) == nil)
-        #expect(scope(.outOfDisk(used: .mebibytes(2), limit: .mebibytes(1), fileCount: nil)) == .layer)
-        #expect(scope(.outOfDisk(used: .mebibytes(2), limit: nil, fileCount: nil)) == nil)
-        record.specification.checkpoint.recovery = .fail
+        // It has no checkpoint to go on from.
         #expect(scope(.lost) == .layer)
+        #expect(scope(.outOfDisk(used: .mebibytes(2), limit: .mebibytes(1), fileCount: nil)) == .layer)
         let code = try #require(DatasetReference(text: "ada~fit-code@1"))
         record.specification.datasets = [DatasetUse(code, target: "/project", isCopy: true)]
         #expect(scope(.exited(code: 0)) == .project)
+        record.state = .failed
+        #expect(scope(.exited(code: 0)) == .layer)
+        record.state = .completed
+        #expect(scope(.lost) == nil)
     }
 
     @Test func `A missing or incomplete output fails the job, unless it is optional`() async throws {

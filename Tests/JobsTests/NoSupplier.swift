@@ -13,7 +13,7 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func imageAccess(of job: JobID, forExtra image: JobSpecification.ImageSource) -> ImageAccess { ImageAccess() }
     func leftoverWarning(for job: JobRecord, beside folder: String) -> String? { nil }
     func requireSpace(for job: JobID, keeping folder: String?) {}
-    func reviewShares() {}
+    func reviewShare(of user: UserID) {}
 
     func fetchInputs(
         of job: JobID,

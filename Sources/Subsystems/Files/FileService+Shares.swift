@@ -52,20 +52,34 @@ extension FileService {
     /// Finds the users who have used up their share, and who can free space by discarding kept work.
     ///
     /// Their new jobs wait, whether isolated or not, because kept work is never dropped to make space.
-    package func reviewShares() async {
-        guard let kept = nodeFiles?.keptOutputs, let space = store.space else { return }
+    func reviewShares() async {
         var full: [UserID] = []
-        let used = DiskUse(bytes: space.total.rawValue, files: space.totalFiles) - space.free
-        // Measuring is slow, and needless while one user could own all that the disk holds.
-        if !(space.free - space.reserve).covers(used / 3) {
+        if let kept = nodeFiles?.keptOutputs, mayHaveFullShare {
             let ended = await replica.state.jobs(in: .checkpointOn(node)).filter(\.state.isFinal).map(\.submitter)
             let owners = await onThread { (kept.ids + kept.filesIDs).compactMap { try? kept.description(of: $0).user } }
-            for user in Set(ended + owners.filter { !$0.isEmpty }.map(UserID.init(rawValue:))).sorted() {
-                guard let share = await share(of: user), let free = store.space?.free else { continue }
-                if share.refusal(of: 0, by: user, free: free) != nil { full.append(user) }
+            for user in Set(ended + owners.filter { !$0.isEmpty }.map(UserID.init(rawValue:))).sorted()
+            where await isShareFull(of: user) {
+                full.append(user)
             }
         }
         fullShares.withLock { [full] in $0 = full }
+    }
+
+    package func reviewShare(of user: UserID) async {
+        guard mayHaveFullShare, fullShares.withLock({ !$0.contains(user) }), await isShareFull(of: user) else { return }
+        fullShares.withLock { if !$0.contains(user) { $0.append(user) } }
+    }
+
+    /// False while one user could own all that the disk holds, which spares the slow measuring.
+    private var mayHaveFullShare: Bool {
+        guard let space = store.space else { return false }
+        let used = DiskUse(bytes: space.total.rawValue, files: space.totalFiles) - space.free
+        return !(space.free - space.reserve).covers(used / 3)
+    }
+
+    private func isShareFull(of user: UserID) async -> Bool {
+        guard let share = await share(of: user), let free = store.space?.free else { return false }
+        return share.refusal(of: 0, by: user, free: free) != nil
     }
 
     /// Enables or disables the enforcement of a user's share in the store.

@@ -88,7 +88,7 @@ package final class FileService: Service {
                 if isVoter { watch.retry(await copyUploads(of: watch.jobsToCheck(in: state, now: .now)), now: .now) }
                 if isReviewDue.withLock({ exchange(&$0, with: false) }) || nextReview <= .now {
                     await reviewShares()
-                    nextReview = .now + .seconds(15)
+                    nextReview = .now + .seconds(30)
                 }
                 guard isDue else { continue }
                 await nodeFiles?.keptOutputs.expireFiles(now: now())

@@ -212,6 +212,11 @@ extension NodeController {
         let grace = isNewer && state.isStandalone ? ContainerSetup.defaultGracePeriod : .zero
         do {
             if container.state == .running { try await host.stop(key, grace: grace) }
+            if let record, record.state.isFinal, record.incarnation == key.incarnation,
+                let scope = record.filesToKeep(after: .lost, lacksOutput: false, at: now())
+            {
+                _ = await host.keepFiles(of: key, for: record, scope, near: nil)
+            }
             try await host.remove(key)
         } catch {
             logger.error("container.stray.failed", metadata: ["container": "\(key)", "error": "\(error)"])

@@ -312,6 +312,17 @@ const keptColumns = [
   ]),
 ];
 
+/** @type {Column<Wire.KeptOutput>[]} */
+const keptFilesColumns = [
+  {title: "Name", cell: (files) => files.name},
+  {title: "Size", kind: "number", minor: true, cell: (files) => bytes(files.sizeBytes)},
+  {title: "Kept until", minor: true, cell: (files) => fullMoment(files.expiresUnixSeconds)},
+  actionColumn(({id}) => [
+    h("a.button.quiet", {href: downloadAddress(path`outputs/${id}/archive`), download: ""}, "Download"),
+    removeButton("these files", path`outputs/${id}`, "The files are discarded.", {verb: "Discard"}),
+  ]),
+];
+
 /** @type {Column<Wire.FailedTasks>[]} */
 const failureColumns = [
   {title: "End", cell: (tasks) => capitalized(tasks.end)},
@@ -387,6 +398,9 @@ function part(reply, tab, freshness) {
         job.state === "failed" &&
           mayChange(job) &&
           tableCard("Output that could not be stored", keptColumns, read("outputs", {job: job.id}).data?.outputs),
+        (job.state === "failed" || job.state === "cancelled") &&
+          mayChange(job) &&
+          tableCard("Kept files", keptFilesColumns, read("outputs", {job: job.id}).data?.files),
         card("Details", details(reply, measured)),
       ];
     }

@@ -34,10 +34,12 @@ extension JobRecord {
     /// This is decided before the exit is reported, so that the files are there once the job has ended.
     package func filesToKeep(after exit: ContainerExit, lacksOutput: Bool, at time: Timestamp) -> KeptFiles.Scope? {
         guard mayKeepFiles, !continuesWithNextStep(after: exit) else { return nil }
-        // This job has filled the node's disk, which would stay full for all users.
-        if case .outOfDisk(_, nil, _) = exit { return nil }
+        // The cluster may have ended the job while its node was away.
+        if state.isFinal { return state == .completed ? nil : .layer }
         if isInDoubt || datasets?.denial != nil || request?.isCancel == true { return .layer }
-        if exit.isInterruption { return specification.checkpoint.recovery == .fail ? .layer : nil }
+        if exit.isInterruption {
+            return specification.checkpoint.recovery == .restore && newestGoodCheckpoint != nil ? nil : .layer
+        }
         // A task of a block may end before its start is in the log.
         guard isFinalExit(with: exit) || lease != nil || isOutOfTime(at: time) else { return nil }
         if lacksOutput || !hasFinishedWork(with: exit, at: time) { return .layer }

@@ -46,6 +46,7 @@ struct OutputHook: JobHook {
     /// The job's record, unless the job has gone on without this container.
     private func record(of key: ContainerKey, in context: HookContext) async -> JobRecord? {
         guard let record = await context.newestState.job(key.job), !record.role.returnsResult else { return nil }
+        if record.state.isFinal { return record.incarnation == key.incarnation ? record : nil }
         let isCurrent = record.incarnation == key.incarnation && record.node == context.node
         return isCurrent && record.state.mayHaveContainer || record.lease?.incarnation == key.incarnation ? record : nil
     }

@@ -39,8 +39,8 @@ package protocol JobSupplier: Sendable {
     func callService(for call: JobID) async throws -> [String]
     /// Throws if the job's owner would exceed their disk quota on this node, counting `folder` too.
     func requireSpace(for job: JobID, keeping folder: String?) async throws
-    /// Finds out whose new jobs must wait for disk space, after something more has been kept.
-    func reviewShares() async
+    /// Finds out whether a user's new jobs must wait for disk space, after more of their work has been kept.
+    func reviewShare(of user: UserID) async
 }
 
 /// The files that `stageOut` has stored or skipped.

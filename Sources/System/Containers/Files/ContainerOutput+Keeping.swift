@@ -8,6 +8,9 @@ extension ContainerOutput {
 
     private var gathered: String { folder.path + "/layer/kept" }
 
+    /// Whether the container was ended to free the node's disk, and not for its own limit.
+    package var hasFilledNodeDisk: Bool { folder.readDiskExcess().map { $0.limit == nil } == true }
+
     /// The container's working directory.
     package var workingDirectory: String? { try? folder.readSpecification().process.cwd }
 
@@ -25,7 +28,9 @@ extension ContainerOutput {
         ApptainerRoot.strip(folder)
         try removeFiles(at: secrets)
         for input in inputs {
-            if case .copy(let source) = input.content { try removeUnchanged(at: input.target, copiedFrom: source) }
+            guard case .copy(let source) = input.content else { continue }
+            // After a failure more is kept than necessary.
+            try? removeUnchanged(at: input.target, copiedFrom: source)
         }
         func written() throws -> [String] {
             try FileSystem.list(folder.upper).filter { name in

@@ -100,7 +100,7 @@ extension SystemContainerHost {
         }
         guard mustKeep else { return report }
         report.isKept = keptOutputs.ids.contains(id)
-        await supplier.reviewShares()
+        await supplier.reviewShare(of: job.submitter)
         return report
     }
 

@@ -16,10 +16,12 @@ extension SystemContainerHost {
         near missingPath: String?
     ) async -> KeptFiles? {
         let layer = layer(of: key, for: job)
+        // The disk would stay full for all users.
+        guard layer?.hasFilledNodeDisk != true else { return nil }
         let mirrored = mirrorFolder(of: key, for: job)
         let staging = outputFolder(of: key) + "/.files"
         let specification = job.specification
-        let hasCopies = specification.datasets?.contains { $0.isCopy == true } == true
+        let hasCopies = !job.state.isFinal && specification.datasets?.contains { $0.isCopy == true } == true
         // Without the originals, unchanged files are kept too.
         let inputs = hasCopies ? (try? await datasets.datasetCopies(of: key.job)) ?? [] : []
         // A template may have been filled in with a secret.
@@ -43,7 +45,7 @@ extension SystemContainerHost {
                 try keptOutputs.keep(folder, as: description)
                 return KeptFiles(nearby: nearby)
             }
-            if kept != nil { await supplier.reviewShares() }
+            if kept != nil { await supplier.reviewShare(of: job.submitter) }
             return kept
         } catch {
             // The path may have the name of a restricted file.
