@@ -29,8 +29,16 @@ extension JobSpecification {
         return targets.first { Self.path($0, isIn: folder) || Self.path(folder, isIn: $0) }
     }
 
+    /// The key that keeps the instances from having volumes of their own; nil if they can have them.
+    package var keyAgainstInstanceVolumes: String? {
+        if service?.instances == .everyNode { return "instances: everyNode" }
+        if service?.sleep.clones == true { return "sleep.clones" }
+        return onPartition == .continue ? "onPartition: continue" : nil
+    }
+
     /// Gives each instance a volume at those folders that have no mount.
     package mutating func addImageVolumes(at folders: [String]) {
+        guard keyAgainstInstanceVolumes == nil else { return }
         instanceVolumes += unkeptFolders(among: folders).filter { file(hiddenBy: $0) == nil }.map(
             VolumeMount.init(ofImageAt:)
         )

@@ -39,8 +39,10 @@ extension ClusterState {
     ) throws(Refusal) -> Acceptance {
         let folders = job.specification.unkeptFolders(among: report.folders)
         guard let version = job.instance?.version, !folders.isEmpty else { return Acceptance() }
-        guard service.bounds != .everyNode else {
-            throw Refusal(.conflict, "With `instances: everyNode`, name a folder of the nodes for it in `mounts`.")
+        if let key = service.bounds == .everyNode
+            ? "instances: everyNode" : service.record.specification.keyAgainstInstanceVolumes
+        {
+            throw Refusal(.conflict, "With `\(key)`, name a place for it in `volumes` or `mounts`.")
         }
         guard folders.count + service.record.specification.instanceVolumes.count <= 64,
             folders.allSatisfy({ $0.utf8.count <= 1024 })

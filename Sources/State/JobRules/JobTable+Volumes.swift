@@ -57,7 +57,7 @@ extension JobTable {
         let running = Set(service.instances.compactMap(\.instance?.version))
         for version in service.status.versions where version.number == own || !running.contains(version.number) {
             for id in [version.template] + (version.number == service.status.target ? [service.record.id] : []) {
-                guard let record = records[id], record.specification.service?.instances != .everyNode else { continue }
+                guard let record = records[id] else { continue }
                 var change = JobChange(record, at: time, in: cluster)
                 change.record.specification.addImageVolumes(at: folders)
                 store(change, into: &acceptance)
