@@ -7,7 +7,7 @@ package enum JobQueries {
     /// The queries that the leader must answer.
     package static let all: [any StateQuery.Type] = [
         OtherWritersQuery.self, OtherMountsQuery.self, AddressBlockerQuery.self, SiteAgentsQuery.self, VolumeQuery.self,
-        VolumeFoldersQuery.self,
+        VolumeFoldersQuery.self, MachineDiskQuery.self,
     ]
 }
 
@@ -36,6 +36,13 @@ struct OtherMountsQuery: StateQuery {
         guard let record = state.job(job), !record.state.isFinal else { return false }
         return state.nodes.contains { $0.node != node && $0.mayHaveMounts(of: record) }
     }
+}
+
+/// Whether the asking node's disk is destroyed when autoscaling stops it.
+struct MachineDiskQuery: StateQuery {
+    static let name = "machineDisk"
+
+    func answer(in state: ClusterState, for node: NodeID) -> Bool { state.destroysDisk(of: node) }
 }
 
 /// Why a job gets no address on the node; nil if it gets one.

@@ -22,27 +22,45 @@ struct OutputFetch: Sendable {
 
     /// Collects a machine's job output, and returns the node that now has it.
     ///
-    /// The output goes to this leader. If the machine's site has data residency restrictions and a voter of its own, it
-    /// goes to that voter instead.
+    /// The output goes to this leader. If the machine's site has restricted data, it goes to the first voter that may
+    /// have all of it. A failure with the code `conflict` means that the machine still has the only copy of something.
     func collectOutput(_ record: MachineRecord) async throws -> NodeID {
         let state = await dependencies.replica.state
-        if let machine = state.node(record.name), machine.owner == nil, machine.site != dependencies.nodeInfo.site,
-            Self.hasRestrictedData(at: machine.site, in: state)
-        {
-            let siteNodes = state.members.filter {
-                $0.site == machine.site && $0.state == .active && $0.machineRank == nil
-            }
-            if let keeper = await dependencies.replica.voters(among: siteNodes).first {
-                _ = try await dependencies.link.call(
-                    .outputCollect,
-                    .with { $0.machine = record.name.rawValue },
-                    on: keeper
-                )
-                return keeper
-            }
+        guard let machine = state.node(record.name), machine.owner == nil else {
+            try await fetch(from: record)
+            return dependencies.nodeInfo.node
         }
-        try await fetch(from: record)
-        return dependencies.nodeInfo.node
+        let permanent = state.members.filter { $0.state == .active && $0.machineRank == nil }
+        let voters = await dependencies.replica.voters(among: permanent).compactMap(state.node)
+        let keepers = Self.keepers(
+            among: voters.map { ($0.node, $0.site) },
+            leader: (dependencies.nodeInfo.node, dependencies.nodeInfo.site),
+            preferring: Self.hasRestrictedData(at: machine.site, in: state) ? machine.site : nil
+        )
+        var failure = RPCFailure(.unavailable, "no voter can take its output")
+        for keeper in keepers {
+            do {
+                if keeper == dependencies.nodeInfo.node {
+                    try await fetch(from: record)
+                } else {
+                    let request = WireOutputCollectRequest.with { $0.machine = record.name.rawValue }
+                    _ = try await dependencies.link.call(.outputCollect, request, on: keeper)
+                }
+                return keeper
+            } catch let refusal as RPCFailure where refusal.reason.code == .dataResidency { failure = refusal }
+        }
+        throw failure
+    }
+
+    /// One voter of each site, in the order in which to try them: that of `site`, the leader, and then the others.
+    static func keepers(
+        among voters: [(node: NodeID, site: SiteID)],
+        leader: (node: NodeID, site: SiteID),
+        preferring site: SiteID?
+    ) -> [NodeID] {
+        let all = [leader] + voters
+        var seen: Set<SiteID> = []
+        return (all.filter { $0.site == site } + all).filter { seen.insert($0.site).inserted }.map(\.node)
     }
 
     private static func hasRestrictedData(at site: SiteID, in state: ClusterState) -> Bool {
@@ -69,18 +87,20 @@ struct OutputFetch: Sendable {
         let timeoutError = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
         try await withTimeout(Self.timeLimit, throwing: timeoutError) {
             var leftBehindReason: String?
+            var isRestricted = false
             if await dependencies.replica.state.has(.keptOutputTransfer) {
                 leftBehindReason = try await output.keptOutputs.transferAll(
                     from: record.name,
                     through: dependencies.link
                 ) {
                     try await check($0, on: record)
+                    if !$0.sites.isEmpty, !$0.sites.contains(dependencies.nodeInfo.site.rawValue) { isRestricted = true }
                     return await dependencies.spaceCheck(JobID(rawValue: $0.job))
                 }
             }
             try await fetchLogs(request, from: record, into: output)
             if let leftBehindReason {
-                throw RPCFailure(.conflict, "it has output that cannot be moved. \(leftBehindReason)")
+                throw RPCFailure(.conflict, "it has output that cannot be moved. \(leftBehindReason)", reason: isRestricted ? Reason(.dataResidency) : nil)
             }
         }
     }
@@ -96,18 +116,23 @@ struct OutputFetch: Sendable {
     ) async throws {
         let limited = LimitedLogs()
         try await output.receiveLogs(from: record.name) { take in
-            try await dependencies.link.stream(.outputFetch, request, from: record.name) { piece in
-                let key = ContainerKey(
-                    job: JobID(rawValue: piece.job),
-                    incarnation: Incarnation(rawValue: piece.incarnation)
-                )
-                guard try await mayHaveOutput(record, of: key.job) else { return }
-                var check = limited.checks.withLock { $0[key.job] }
-                if check == nil { check = await dependencies.spaceCheck(key.job) }
-                limited.checks.withLock { [check] in $0[key.job] = check }
-                do { try await check?() } catch { return }
-                try take(piece)
-                if check != nil { limited.receivedKeys.withLock { _ = $0.insert(key) } }
+            do {
+                try await dependencies.link.stream(.outputFetch, request, from: record.name) { piece in
+                    let key = ContainerKey(
+                        job: JobID(rawValue: piece.job),
+                        incarnation: Incarnation(rawValue: piece.incarnation)
+                    )
+                    guard try await mayHaveOutput(record, of: key.job) else { return }
+                    var check = limited.checks.withLock { $0[key.job] }
+                    if check == nil { check = await dependencies.spaceCheck(key.job) }
+                    limited.checks.withLock { [check] in $0[key.job] = check }
+                    do { try await check?() } catch { return }
+                    try take(piece)
+                    if check != nil { limited.receivedKeys.withLock { _ = $0.insert(key) } }
+                }
+            } catch let failure as RPCFailure where failure.reason.code == .dataResidency {
+                // The other logs are complete.
+                limited.refusal.withLock { $0 = failure }
             }
         }
         for key in limited.receivedKeys.withLock({ $0.sorted() }) {
@@ -115,11 +140,13 @@ struct OutputFetch: Sendable {
                 try await dependencies.chargeLogs(key, job.submitter)
             }
         }
+        if let refusal = limited.refusal.withLock({ $0 }) { throw refusal }
     }
 
     private final class LimitedLogs: Sendable {
         let checks = Mutex<[JobID: @Sendable () async throws -> Void]>([:])
         let receivedKeys = Mutex<Set<ContainerKey>>([])
+        let refusal = Mutex<RPCFailure?>(nil)
     }
 
     /// Whether a job's output is accepted from a machine.
@@ -147,12 +174,21 @@ struct OutputFetch: Sendable {
         let since = Timestamp(seconds: min(max(0, request.sinceUnixSeconds), 9e9))
         let caller = try await dependencies.replica.state.node(replies.call.request.callingNode())
         var last = (job: "", mayLeave: false)
+        var hasLeftLogs = false
         try await dependencies.output?.send(since: since) { piece in
             if piece.job != last.job {
                 let sites = try await dependencies.replica.job(JobID(rawValue: piece.job))?.specification.allowedSites
                 last = (piece.job, sites == nil || caller?.isInAllowedSites(sites) == true)
             }
-            if last.mayLeave { try await replies.send(piece) }
+            if last.mayLeave { try await replies.send(piece) } else { hasLeftLogs = true }
         }
+        // An older leader would discard the other logs too.
+        guard hasLeftLogs, await dependencies.replica.state.has(.resultDoubts) else { return }
+        throw RPCFailure(
+            .conflict,
+            "it has logs of jobs with restricted data, and no voter is at a site that may have them; give its site a "
+                + "voter with `godwit access voters`",
+            reason: Reason(.dataResidency)
+        )
     }
 }

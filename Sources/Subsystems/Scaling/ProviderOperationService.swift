@@ -5,11 +5,13 @@ import ClusterState
 import ControlMessages
 import Jobs
 import Logging
+import Peers
 import Placement
 import Providers
 import Raft
 import Replication
 import ServiceLifecycle
+import Transport
 
 /// On the leader, reconciles the machines of providers with their records, and reports the results.
 ///
@@ -153,9 +155,12 @@ actor ProviderOperationService: Service {
                     scalingState.with(term) { $0.reports[step] = report ?? $0.reports[step] }
                     break
                 } catch {
+                    let refusal = (error as? RPCFailure).flatMap { $0.code == .conflict ? $0 : nil }
                     // After repeated failures to fetch the logs, abandon them rather than pay for the machine
-                    // indefinitely.
-                    if record.power == .draining, attempt >= 3, .now > shutdownDeadline, await !holdsResults(record) {
+                    // indefinitely. A machine that answers, and says that something must stay, keeps running.
+                    if record.power == .draining, refusal == nil, attempt >= 3, .now > shutdownDeadline,
+                        await !holdsResults(record)
+                    {
                         scalingState.with(term) { $0.reports[step] = .outputEvacuated(keeper: nil) }
                         break
                     }
@@ -167,7 +172,9 @@ actor ProviderOperationService: Service {
                         in: term
                     )
                     attempt += 1
-                    try? await Task.sleep(for: Self.backoff.delay(attempt: attempt))
+                    // Each attempt copies the unrestricted logs again.
+                    let isRestricted = refusal?.reason.code == .dataResidency
+                    try? await Task.sleep(for: isRestricted ? .seconds(300) : Self.backoff.delay(attempt: attempt))
                 }
             }
             setProblem(nil, about: record.name.rawValue, of: settings, in: term)

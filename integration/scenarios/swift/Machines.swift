@@ -85,7 +85,7 @@ private struct Story {
         try await cluster.admin.refused("scale set burst --provider local", asking: endpoint, because: "--cpus")
         try await administer(
             "scale set burst --provider local --option bootDelay=2s --cpus 1 --memory 1GiB --maximum 3 --boot 3s "
-                + "--site cloud --idle 1h --pause 1s --price 3.6 --currency EUR"
+                + "--site cloud --idle 1h --pause 1s --price 3.6 --currency EUR --label keeps-files=yes"
         )
         try await burst()
         try await deadline()

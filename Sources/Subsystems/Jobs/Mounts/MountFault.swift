@@ -23,6 +23,8 @@ struct RequiredPath: Sendable, Hashable {
     var absence: Absence
     /// The name of the path or volume in messages to the job's owner.
     var name: String
+    /// Whether the job may leave results there.
+    var isWritten = false
 }
 
 /// A path that a job needs, and that is missing or unresponsive on this node.
@@ -45,6 +47,7 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
     var code: Reason.Code {
         switch (state, need.absence) {
         // A failed automount may be a user's typing error, which must not degrade the cluster.
+        case (.onMachineDisk, _): .mountMissing
         case (.missing, .ambiguous), (.automountFailed, .ambiguous), (.automountFailed, .harmless): .mountMissing
         case (.present, .otherFolder): .mountMissing
         default: .mountUnavailable
@@ -57,6 +60,9 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
         case (.unresponsive, _): "the file system of \(need.name) is not mounted or does not answer"
         case (_, .otherFolder(let other, _)):
             "\(other). If that node will not return, cancel the job and run `godwit job restart`"
+        case (.onMachineDisk, _):
+            "\(need.name) is on the disk of an autoscaled machine, and results there would be destroyed with it; "
+                + "write to a network file system, a dataset or S3, or mount it with `readOnly: true`"
         case (_, .storage(let storage)): "storage '\(storage)' of \(need.name) is not mounted"
         case (.automountFailed(let place), _):
             "the name is wrong or the file server is down, because the automounter cannot mount \(place)"
@@ -77,6 +83,8 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
                     "\(need.name) is another folder than on the previous node of job \(job)",
                     "Bring that node back, or cancel the job and run it again with `godwit job restart`."
                 )
+            case (.onMachineDisk, _):
+                ("Results in \(need.name) would be destroyed with the machine", "Mount a network file system there.")
             case (_, .storage(let storage)):
                 ("Storage '\(storage)' is not mounted (there is no \(need.path))", "Mount it there.")
             case (.automountFailed(let place), _):
@@ -95,10 +103,19 @@ extension ClusterState {
     func requiredPaths(of job: JobRecord, on node: NodeID) -> [RequiredPath] {
         let specification = job.specification
         guard specification.hasContainer else { return [] }
+        var written: [String] = specification.mounts.filter { !$0.isReadOnly }.map(\.source)
+        written += specification.files.stagedNodePaths.filter(\.isWritten).map(\.path)
+        if let folder = specification.outputFolder { written.append(folder) }
         var paths = specification.usedNodePaths.map { path in
             let isRequired =
                 specification.image == .rootFolder(path: path) || specification.mounts.contains { $0.source == path }
-            return RequiredPath(key: .path(path), path: path, absence: isRequired ? .ambiguous : .harmless, name: path)
+            return RequiredPath(
+                key: .path(path),
+                path: path,
+                absence: isRequired ? .ambiguous : .harmless,
+                name: path,
+                isWritten: written.contains(path)
+            )
         }
         if specification.runsOnNodeFiles, let context = securityContext(of: job) {
             paths += context.implicitMounts(inAdditionTo: specification.mounts).map {
@@ -113,7 +130,15 @@ extension ClusterState {
         if let directory = specification.workingDirectoryOnNode,
             paths.contains(where: { NodePath($0.path).contains(NodePath(directory)) })
         {
-            paths.append(RequiredPath(key: .path(directory), path: directory, absence: .harmless, name: directory))
+            paths.append(
+                RequiredPath(
+                    key: .path(directory),
+                    path: directory,
+                    absence: .harmless,
+                    name: directory,
+                    isWritten: specification.runsOnNodeFiles
+                )
+            )
         }
         // If the job may not use one of its volumes, no volume is checked here. Starting the job reports that error.
         for (mount, folder) in zip(specification.volumes, (try? volumeFolders(of: job, on: node).get()) ?? []) {
@@ -121,7 +146,13 @@ extension ClusterState {
             let name = "volume '\(mount.name)'"
             let storage = folder.storage
             paths.append(
-                RequiredPath(key: key, path: mountSentinel(storage), absence: .storage(storage.name), name: name)
+                RequiredPath(
+                    key: key,
+                    path: mountSentinel(storage),
+                    absence: .storage(storage.name),
+                    name: name,
+                    isWritten: !mount.isReadOnly
+                )
             )
             if folder.volume.measurement != nil {
                 paths.append(RequiredPath(key: key, path: folder.path, absence: .ambiguous, name: name))
@@ -141,6 +172,9 @@ extension ClusterState {
             guard let job = job(fault.job), !job.state.isFinal else { return false }
             return fault.need.key != .automaticMounts(of: job.submitter)
         }
+        if fault.state == .onMachineDisk {
+            return (try? await replica.answer(OtherMountsQuery(job: fault.job), for: node, retries: false)) ?? true
+        }
         guard fault.state == .missing else { return fault.state != .present }
         switch fault.need.absence {
         case .harmless, .otherFolder: return false
@@ -157,6 +191,17 @@ extension ClusterState {
     /// there is one.
     private func mountSentinel(_ storage: VolumeStorage) -> String {
         hasVolumeFolders(on: storage) ? storage.root : storage.path
+    }
+}
+
+extension ClusterState {
+    /// Whether autoscaling destroys a node's disk with the node.
+    ///
+    /// It does not for a machine that it only switches off, or for a pilot in the allocation of a batch system.
+    func destroysDisk(of name: NodeID) -> Bool {
+        guard let record = node(name), let settings = machines.settings(of: name) else { return false }
+        return settings.nodes.isEmpty && record.allocationEnd == nil
+            && !record.allLabels.contains(Label(key: "keeps-files", value: "yes"))
     }
 }
 

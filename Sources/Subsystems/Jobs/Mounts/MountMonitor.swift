@@ -1,5 +1,6 @@
 import ClusterState
 package import JobModel
+import LinuxSystem
 import Replication
 import Synchronization
 
@@ -33,20 +34,37 @@ package final class MountMonitor: Sendable {
 
     /// Throws a ``MountFault`` if one of the job's paths is unavailable and the node, not the job, is at fault.
     func check(_ job: JobRecord, on node: NodeID, _ state: ClusterState, replica: Replica) async throws {
-        for requiredPath in state.requiredPaths(of: job, on: node) {
-            let owner = job.arrayID ?? job.id
-            let fault = MountFault(need: requiredPath, state: try await probe(requiredPath.path), job: owner)
-            guard await state.isNodeFault(node, for: fault, asking: replica) else { continue }
+        let paths = state.requiredPaths(of: job, on: node)
+        var isDiskTemporary = state.node(node)?.machineRank != nil && paths.contains(where: \.isWritten)
+        // Only the leader has the machine's class, and only a leader with this feature knows the query.
+        if isDiskTemporary {
+            isDiskTemporary = state.has(.resultDoubts) ? try await replica.answer(MachineDiskQuery(), for: node) : false
+        }
+        for requiredPath in paths {
+            let pathState = try await self.state(of: requiredPath, isDiskTemporary: isDiskTemporary)
+            let fault = MountFault(need: requiredPath, state: pathState, job: job.arrayID ?? job.id)
+            guard await state.isNodeFault(node, for: fault, asking: replica) else {
+                // No other node could run the job, so it fails.
+                if pathState == .onMachineDisk { throw Refusal(.conflict, fault.description) }
+                continue
+            }
             recordFault(fault)
             throw fault
         }
+    }
+
+    private func state(of need: RequiredPath, isDiskTemporary: Bool) async throws -> PathState {
+        let state = try await probe(need.path)
+        guard isDiskTemporary, need.isWritten, state == .present || state == .missing && need.absence == .harmless
+        else { return state }
+        return await onThread { FileSystem.networkType(at: need.path) } == nil ? .onMachineDisk : state
     }
 
     /// Forgets resolved faults, and checks the mounts of running jobs for hangs.
     func recheck(running jobs: [JobRecord], on node: NodeID, _ state: ClusterState, replica: Replica) async throws {
         for fault in faults.withLock({ $0 }) {
             var current = fault
-            current.state = try await probe(fault.need.path)
+            current.state = try await self.state(of: fault.need, isDiskTemporary: fault.state == .onMachineDisk)
             let isUnchanged = current.key == fault.key && current.description == fault.description
             if await !state.isNodeFault(node, for: current, asking: replica) || !isUnchanged {
                 faults.withLock { $0.removeAll { $0 == fault } }

@@ -11,11 +11,13 @@ package enum PathState: Sendable, Equatable {
     case unresponsive(place: String)
     /// The automounter has not mounted `place`; it gives the same error for an unknown name and a failed server.
     case automountFailed(place: String)
+    /// The job would write to the disk of an autoscaled machine, which is destroyed with the machine.
+    case onMachineDisk
 
     /// The mount point of the faulty file system.
     var mountPoint: String? {
         switch self {
-        case .present, .missing: nil
+        case .present, .missing, .onMachineDisk: nil
         case .unresponsive(let place), .automountFailed(let place): place
         }
     }

@@ -3,7 +3,7 @@
 import json
 import os
 
-from cluster import Cluster
+from cluster import Cluster, user_folder
 from expectations import eventually, expect
 from functions.folders import COPY, Function
 from services.autoscaling import add_machine_class, machines
@@ -57,4 +57,20 @@ def from_zero(cluster: Cluster) -> None:
     function.expect_only(2)
 
 
-CHECKS = (short_calls, backlog, from_zero)
+def own_disk(cluster: Cluster) -> None:
+    """A job whose results would be destroyed with its machine does not run there; one that only reads does."""
+    cluster.admin("scale", "set", "extra", "--label", "keeps-files=no")
+    cluster.allow_paths()
+    folder = user_folder(cluster.folder / "doomed")
+    mount = {"source": str(folder), "target": "/doomed"}
+    keys = {"mounting": {"mounts": [mount]}, "storing": {"output": str(folder / "out")}}
+    keys["reading"] = {"mounts": [mount | {"readOnly": True}]}
+    for name, more in keys.items():
+        cluster.submit(name, "serve", constraints={"labels": {"godwit-class": "extra"}}, env={"PORT": "8080"}, **more)
+        wanted = "running" if name == "reading" else "failed"
+        eventually(name, lambda n=name, w=wanted: cluster.ask("job", "show", n)["job"]["state"] == w, 120)
+        said = cluster.ask("job", "show", name)["job"].get("message", "")
+        expect(("would be destroyed" in said) == (wanted == "failed"), said)
+
+
+CHECKS = (short_calls, backlog, from_zero, own_disk)

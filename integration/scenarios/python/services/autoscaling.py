@@ -41,6 +41,8 @@ def add_machine_class(cluster: Cluster, *options: object, **keys: object) -> int
     node.start(f"machines.providers={providers}")
     memory = int(eventually("the agent", lambda: cluster.ask("node", "list"))["nodes"][0]["memoryBytes"]) >> 20
     size = ("--memory", f"{memory}MiB", "--maximum", 1, "--site", "north", *options)
+    # A local machine has this computer's files.
+    size += ("--label", "keeps-files=yes")
     eventually("the provider", lambda: cluster.admin("scale", "set", "extra", "--provider", "local", *size))
     return memory
 
