@@ -94,13 +94,19 @@ struct OutputFetch: Sendable {
                     through: dependencies.link
                 ) {
                     try await check($0, on: record)
-                    if !$0.sites.isEmpty, !$0.sites.contains(dependencies.nodeInfo.site.rawValue) { isRestricted = true }
+                    if !$0.sites.isEmpty, !$0.sites.contains(dependencies.nodeInfo.site.rawValue) {
+                        isRestricted = true
+                    }
                     return await dependencies.spaceCheck(JobID(rawValue: $0.job))
                 }
             }
             try await fetchLogs(request, from: record, into: output)
             if let leftBehindReason {
-                throw RPCFailure(.conflict, "it has output that cannot be moved. \(leftBehindReason)", reason: isRestricted ? Reason(.dataResidency) : nil)
+                throw RPCFailure(
+                    .conflict,
+                    "it has output that cannot be moved. \(leftBehindReason)",
+                    reason: isRestricted ? Reason(.dataResidency) : nil
+                )
             }
         }
     }

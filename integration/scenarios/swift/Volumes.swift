@@ -30,3 +30,15 @@ struct WebData: BrowserScenario {
     static let nodes = ["north3"]
     static let isLong = true
 }
+
+/// The output of `godwit run`.
+struct ForegroundOutput: PythonScenario {
+    static let name = "ForegroundOutput"
+    static let promise =
+        "`godwit run` prints each byte once to a slow reader, through restarts, migrations and restores, or fails"
+    static let folder = "isolation"
+    static let module = "foreground"
+    static let nodes = ["north1", "north2", "north3"]
+    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true", "containerLogs.fileSize=256KiB"]
+    static let isLong = true
+}

@@ -5,11 +5,12 @@ import re
 import shutil
 import subprocess
 import tarfile
+import time
 from pathlib import Path
 from typing import Any
 
 from cluster import ADMINISTRATOR, Cluster
-from expectations import eventually, expect, note
+from expectations import eventually, expect
 from isolation.tenants import FIRST_ID, HERE, THERE, Job, enrol, image, oci_image
 
 COUNT = "exec 3>>/v/count; i=0; while :; do i=$((i+1)); echo $i >&3; sleep 0.1; done"
@@ -81,9 +82,20 @@ def expect_refused(cluster: Cluster, words: str, *command: str, user: str = "ada
 
 
 def expect_full(job: Job) -> None:
-    note(job.await_state("failed")["message"])
-    reason = json.loads(job.command("show", "--output", "json"))["exitReason"]
-    expect(reason["code"] == "volumeFull", f"it ended for {reason}")
+    eventually("its freeze", lambda: job.summary().get("halt") == "paused")
+    said = " ".join(job.command("explain").split())
+    expect("volume resize" in said, f"no remedy is given: {said}")
+
+
+def expect_still(volume: Volume) -> int:
+    """Waits until FILL writes no more, and returns the size of its file."""
+
+    def size() -> int:
+        before = (volume.folder / "fill").stat().st_size
+        time.sleep(1)
+        return before if before == (volume.folder / "fill").stat().st_size else 0
+
+    return eventually("the end of the writes", size)
 
 
 def owners(cluster: Cluster) -> None:
@@ -157,6 +169,7 @@ def migration(cluster: Cluster) -> None:
         volume.expect_counting()
         (volume.folder / "fill").write_bytes(bytes(9 << 20))
         expect_full(job)
+        job.command("cancel", "--grace", "1ms")
 
 
 def changed_files(cluster: Cluster) -> None:
@@ -219,16 +232,31 @@ def labelled_storage(cluster: Cluster) -> None:
 
 
 def quota(cluster: Cluster) -> None:
-    """Writers are killed beyond the quota, by bytes or by files; readers are not, and a job can make room."""
+    """Writers are frozen beyond the quota, by bytes or by files, until it is raised or another job makes room."""
     volume = Volume(cluster, "small", "32MiB")
     reader = volume.start("sleep 600", volumes=[volume.mount | {"readOnly": True}], constraints=HERE)
-    reader.await_state("running")
-    expect_full(volume.start(FILL, constraints=HERE))
+    counter = volume.start(COUNT, constraints=HERE)
+    for job in (reader, counter):
+        job.await_state("running")
+    filler = volume.start(FILL, constraints=HERE, timeLimit="10min")
+    for job in (filler, counter):
+        expect_full(job)
+    size = expect_still(volume)
     volume.await_state("full")
-    expect_full(volume.start(FILL))
-    reader.await_state("running")
-    volume.run("echo >/v/history; sleep 1; rm /v/fill")
+    eventually("the status", lambda: "volume resize" in " ".join(cluster.attempt("status", user="ada").stdout.split()))
+    expect("halt" not in reader.summary(), "a reader is frozen")
+    spent = filler.summary().get("runSeconds")
+    expect_still(volume)
+    expect(filler.summary().get("runSeconds") == spent, "its time limit runs on")
+    volume.command("resize", "--quota", f"{(size >> 20) + 16}MiB")
+    eventually("further writes", lambda: (volume.folder / "fill").stat().st_size > size + (8 << 20))
+    expect_full(filler)
+    filler.command("cancel", "--grace", "1ms")
+    filler.await_state("cancelled")
+    volume.await_state("full")
+    volume.run("echo >/v/history; sleep 1; rm /v/fill", constraints=THERE)
     volume.await_state("ready")
+    volume.expect_counting()
     volume.command("resize", "--quota", "2MiB")
     expect_full(volume.start("i=0; while [ $i -lt 600 ]; do : >/v/$i; i=$((i+1)); done; sleep 600"))
 
@@ -301,6 +329,13 @@ def restart_and_removal(cluster: Cluster) -> None:
     eventually("its answer", lambda: cluster.godwit("volume", "list", "--agent", node.address))
     (volume.folder / "go").symlink_to(cluster.root)
     expect_full(job)
+    size = expect_still(volume)
+    node.kill()
+    node.start()
+    eventually("its answer", lambda: cluster.godwit("volume", "list", "--agent", node.address))
+    expect(expect_still(volume) == size, "the restart has thawed it")
+    job.command("cancel", "--grace", "1s")
+    job.await_state("cancelled")
     expect_refused(cluster, "--yes", "volume", "remove", "brief")
     volume.command("remove", "--yes")
     eventually("the removal", lambda: "brief" not in cluster.godwit("volume", "list", user="ada"))

@@ -24,7 +24,7 @@ name: seeded
 services:
   load: {image: IMAGE, command: [sh, -c, "echo loaded >>/rows/all; echo finished"], volumes: ["rows:/rows"]}
   reader: {image: IMAGE, command: [sleep, "9999"], volumes: ["rows:/rows"], tmpfs: /state, depends_on: [load]}
-  forgetful: {image: IMAGE, command: [sleep, "9999"]}
+  keeper: {image: IMAGE, command: [sleep, "9999"]}
 volumes: {rows: {}}
 """
 
@@ -112,16 +112,19 @@ def compose_mounts(cluster: Cluster) -> None:
 
 
 def runs_once(cluster: Cluster) -> None:
-    """A service without `restart` loads its rows once. A VOLUME that is not kept gets a warning."""
+    """A service without `restart` loads its rows once. An image's VOLUME survives a restart."""
     add_storage(cluster)
     cluster.service("seeded")
     load, reader = cluster.service("seeded-load"), cluster.service("seeded-reader")
     text = SEEDED.replace("IMAGE", registry_of(cluster).push("stateful", Volumes={"/state": {}}))
     done = cluster.attempt("service", "apply", "-", "--wait", "--timeout", "80s", text=text)
     expect_equal(f"the exit status after {done.stderr}", done.returncode, 0)
-    warned = [line for line in done.stderr.splitlines() if "warning" in line and "VOLUME" in line and "/state" in line]
-    expect(any("seeded-forgetful" in line for line in warned), f"the VOLUME is not named: {done.stderr}")
-    expect(not any("seeded-reader" in line for line in warned), f"a tmpfs got the warning: {done.stderr}")
+    keeper = cluster.service("seeded-keeper")
+    shell(keeper, "echo row >/state/rows")
+    keeper.command("restart", "--wait", "--timeout", "80s")
+    expect_equal("the VOLUME after a restart", shell(keeper, "cat /state/rows"), ["row"])
+    volumes = cluster.godwit("volume", "list")
+    expect("seeded-reader" not in volumes, f"a tmpfs got a volume: {volumes}")
     eventually("its end", lambda: load.show()["state"] == "completed")
     expect("finished" in load.command("logs"), "its output is missing")
     # A second run would begin at once, so it would be over when this restart is.
