@@ -6,6 +6,8 @@
 #include <linux/fs.h>
 #include <linux/openat2.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/fanotify.h>
 #include <sys/ioctl.h>
 #include <sys/sendfile.h>
 #include <sys/stat.h>
@@ -15,6 +17,13 @@
 /* Wraps around for times that users have set beyond the year 2262. */
 static int64_t nanoseconds(struct statx_timestamp time) {
     return (int64_t)((uint64_t)time.tv_sec * 1000000000 + time.tv_nsec);
+}
+
+/* FNV-1a. */
+static uint64_t identity(const struct file_handle *handle) {
+    uint64_t hash = 0xcbf29ce484222325;
+    for (unsigned index = 0; index < handle->handle_bytes; index++) hash = (hash ^ handle->f_handle[index]) * 0x100000001b3;
+    return hash;
 }
 
 int godwit_status_at(int folder, const char *name, struct godwit_file_status *status) {
@@ -38,12 +47,45 @@ int godwit_status_at(int folder, const char *name, struct godwit_file_status *st
     } buffer = {.handle.handle_bytes = MAX_HANDLE_SZ};
     int mount;
     if (name_to_handle_at(folder, name, &buffer.handle, &mount, AT_EMPTY_PATH) < 0) return 0;
-    /* FNV-1a. */
-    status->identity = 0xcbf29ce484222325;
-    for (unsigned index = 0; index < buffer.handle.handle_bytes; index++) {
-        status->identity = (status->identity ^ buffer.handle.f_handle[index]) * 0x100000001b3;
-    }
+    status->identity = identity(&buffer.handle);
     return 0;
+}
+
+int godwit_parse_name_event(const uint8_t *buffer, int position, struct godwit_name_event *event) {
+    struct fanotify_event_metadata head;
+    /* Events are aligned to four bytes only. */
+    memcpy(&head, buffer + position, sizeof head);
+    *event = (struct godwit_name_event){
+        .process = head.pid,
+        .is_overflow = head.mask & FAN_Q_OVERFLOW,
+        .is_created = head.mask & FAN_CREATE,
+        .is_moved_in = head.mask & FAN_MOVED_TO,
+        .is_removed = head.mask & (FAN_DELETE | FAN_MOVED_FROM),
+        .is_folder = head.mask & FAN_ONDIR,
+        .has_new_attributes = head.mask & FAN_ATTRIB,
+        .is_written = head.mask & FAN_MODIFY,
+    };
+    int end = position + (int)head.event_len;
+    for (int start = position + head.metadata_len; start < end;) {
+        const struct fanotify_event_info_fid *info = (const void *)(buffer + start);
+        const struct file_handle *handle = (const void *)info->handle;
+        int handle_position = (int)(info->handle - buffer);
+        if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_FID) {
+            event->file = identity(handle);
+            event->file_handle = handle_position;
+        } else if (info->hdr.info_type == FAN_EVENT_INFO_TYPE_DFID_NAME) {
+            event->folder = identity(handle);
+            event->folder_handle = handle_position;
+            event->name = handle_position + (int)(sizeof *handle + handle->handle_bytes);
+            event->name_length = (int)strlen((const char *)buffer + event->name);
+        }
+        start += info->hdr.len;
+    }
+    return end;
+}
+
+int godwit_open_handle(int folder, const uint8_t *buffer, int position) {
+    return open_by_handle_at(folder, (struct file_handle *)(buffer + position), O_PATH | O_CLOEXEC);
 }
 
 static int open_resolving(int folder, const char *path, int flags, unsigned mode, uint64_t resolve) {

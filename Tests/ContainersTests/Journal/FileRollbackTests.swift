@@ -196,7 +196,7 @@ import Testing
         #expect(job.relative(try job.compare().apply().pathsWithNewInode) == ["open"])
     }
 
-    @Test("a changed mode is named, and a shared file is kept before the job can overwrite it")
+    @Test("a shared file is kept before the job can overwrite it")
     func leftAlone() async throws {
         let job = try await TrackedShell(prepared: "echo 1 >unread")
         try await job.checkpoint()
@@ -204,25 +204,47 @@ import Testing
         try await job.outside("echo user >>result")
         try await job.crash()
         let rollback = try job.compare()
-        #expect(job.relative(rollback.uncertainPaths) == ["result", "unread"])
+        #expect(job.relative(rollback.uncertainPaths) == ["result"])
         let result = try rollback.apply()
-        #expect(job.relative(result.changed) == ["new/"])
+        #expect(job.relative(result.changed) == ["new/", "unread"])
         #expect(try FileSystem.readText(try #require(result.backupOnNode) + "/result") == "job\nuser\n")
     }
 
-    @Test("an empty file from the moment of the kill is the job's, unless it has neighbours", arguments: [false, true])
-    func killedInOpen(hasOtherWriters: Bool) {
-        let records = "begin 0 0\nseen  folder 1 0 0 493 0 0 \nlisted \nend 9000000000\n"
-        let segment = Segment(id: .start(of: 1), records: JournalRecord.parse(Array(records.utf8)), dataSize: 0)
+    @Test("a journal of format 0.6 undoes the job's writes, and leaves what it cannot attribute")
+    func earlierFormat() {
+        let text = """
+            begin 0 0
+            seen /in/far file 2 5 0 420 0 0\u{20}
+            seen  folder 1 0 0 493 0 0\u{20}
+            seen /in folder 3 0 0 493 0 0\u{20}
+            modified  0
+            listed\u{20}
+            works-in\u{20}
+            writes /in/far 2 5 0 3
+            copied 2 5 0 0
+            created /new/result 4
+            end 9000000000
+
+            """
+        let segment = Segment(id: .start(of: 1), records: JournalRecord.parse(Array(text.utf8)), dataSize: 5)
         let history = FileHistory([segment], incarnations: 1, isStopped: false)
-        var now = MountScan(entries: history.originalEntries)
-        for (name, second) in [("/early", 1), ("/lock", 8), ("/later", 10)] {
-            let version = FileVersion(id: FileID(10 + second), size: 0, modified: Int64(second) * 1_000_000_000)
-            now.entries[MountPath(name.utf8)] = FileEntry(kind: .file, version: version, mode: 0, user: 0, group: 0)
+        var now = MountScan()
+        for (name, entry) in history.tree.entries { now.add(entry, as: name) }
+        func add(_ leaf: String, _ id: FileID, _ kind: FileEntry.Kind = .file, in folder: FileID = 1, second: Int64) {
+            let version = FileVersion(id: id, size: 0, modified: second * 1_000_000_000)
+            let entry = FileEntry(kind: kind, version: version, mode: 420, user: 0, group: 0)
+            now.add(entry, as: EntryName(folder: folder, leaf: MountPath(leaf.utf8)))
         }
-        let plan = RollbackPlanner.plan(history, now: now, hasOtherWriters: hasOtherWriters)
-        #expect(plan.removals.map(\.text) == (hasOtherWriters ? [] : ["/lock"]))
-        #expect(plan.uncertainPaths.count == (hasOtherWriters ? 3 : 2))
+        add("/far", 2, in: 3, second: 1)
+        add("/new", 5, .folder, second: 1)
+        add("/result", 4, in: 5, second: 1)
+        add("/early-marker", 6, second: 1)
+        add("/at-the-kill", 7, second: 8)
+        add("/late-marker", 8, second: 20)
+        let plan = RollbackPlanner.plan(history, now: now, hasOtherWriters: false)
+        #expect(plan.contents.keys.map(\.leaf.text) == ["/far"])
+        #expect(plan.removals.map(\.leaf.text) == ["/result"])
+        #expect(plan.uncertainNames.map(\.leaf.text).sorted() == ["/at-the-kill", "/new"])
     }
 
     @Test("a large mount is in doubt as a whole only when the journal is lost", arguments: [false, true])
@@ -237,37 +259,44 @@ import Testing
     }
 
     @Test(
-        "in a large mount, a folder that changed before it was listed is named",
+        "in a large mount, the job's change in a folder that was never listed is undone or is a conflict",
         arguments: [
-            ("rm many/far/away/input", ["many/far/away/"]),
-            ("mv many/far/away/input many/far", ["many/far/", "many/far/away/"]),
-            ("mkdir many/lock", ["many/", "many/lock/"]),
-            ("rm many/far/away/input; echo 1 >many/far/away/result", ["many/far/away/"]),
-            ("cp many/far/away/input many/far/away/result", []),
-        ],
+            ("rm many/far/away/input", ["many/far/away/input"]),
+            ("mv many/far/away/input many/far", ["many/far/away/input"]),
+            ("echo 1 >new; mv new many/far/away/input", ["many/far/away/input"]),
+            ("echo 1 >new; mv new many/far/away/result", []),
+            ("mkdir -p many/lock many/far/out/a; echo 1 >many/far/out/a/result", []),
+            ("cp many/far/away/input many/far/away/result; rm many/far/away/input", []),
+        ] as [(String, [String])],
         [false, true]
     )
-    func unlistedFolder(step: (command: String, named: [String]), hasLaterCheckpoint: Bool) async throws {
+    func unlistedFolder(step: (command: String, conflicts: [String]), hasLaterCheckpoint: Bool) async throws {
         let job = try await TrackedShell(
-            prepared: "mkdir -p many/far/away; cd many; seq 1500 | xargs touch; echo 1 >far/away/input"
+            prepared: "mkdir -p many/far/away many/theirs; cd many; seq 1500 | xargs touch; echo 1 >far/away/input"
         )
         try await job.checkpoint()
+        let listing = "find many/far many/lock new 2>/dev/null | sort"
+        let files = try await job.outside(listing)
         try await job.run(step.command)
+        try await job.outside("touch many/theirs/new")
         if hasLaterCheckpoint { try await job.checkpoint() }
         try await job.crash()
-        #expect(job.relative(try job.compare(generation: 1).uncertainPaths) == step.named)
+        let rollback = try job.compare(generation: 1)
+        #expect(job.relative(rollback.conflicts) == step.conflicts)
+        guard step.conflicts.isEmpty else { return }
+        #expect(rollback.uncertainPaths == [])
+        #expect(try rollback.apply().failed == [])
+        #expect(try await job.outside(listing) == files)
     }
 
-    @Test("a file beyond the budget that was changed in place is a conflict, and one deleted unread a doubt")
+    @Test("a file beyond the budget that was changed in place is a conflict")
     func cannotBeUndone() async throws {
-        let job = try await TrackedShell(prepared: "truncate -s 3G huge; echo 1 >unread")
-        let hasReflinks = try await job.outside("cp --reflink=always unread ../clone && echo yes") == "yes\n"
+        let job = try await TrackedShell(prepared: "truncate -s 3G huge; echo 1 >small")
+        let hasReflinks = try await job.outside("cp --reflink=always small ../clone && echo yes") == "yes\n"
         try await job.checkpoint()
-        try await job.run("printf X 1<>huge; rm unread")
+        try await job.run("printf X 1<>huge")
         try await job.crash()
-        let rollback = try job.compare()
-        #expect(job.relative(rollback.conflicts) == (hasReflinks ? [] : ["huge"]))
-        #expect(job.relative(rollback.uncertainPaths) == ["unread"])
+        #expect(job.relative(try job.compare().conflicts) == (hasReflinks ? [] : ["huge"]))
     }
 
     @Test("a file that the job's user may not read does not come back as that user's copy")
@@ -298,9 +327,11 @@ import Testing
         let job = try await TrackedShell(prepared: "mkdir ../outside")
         try await job.run("mkdir d; echo 1 >d/file")
         try await job.checkpoint()
-        try await job.run("rm -r d; ln -s ../outside d")
+        try await job.run("rm d/file")
         try await job.crash()
-        #expect(job.relative(try job.compare(otherWriters: .unknown).apply().failed) == ["d/file"])
+        let rollback = try job.compare()
+        try await job.outside("rmdir d; ln -s ../outside d")
+        #expect(job.relative(try rollback.apply().failed) == ["d/file"])
         #expect(try await job.outside("ls ../outside") == "")
     }
 }

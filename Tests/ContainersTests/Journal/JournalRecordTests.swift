@@ -25,6 +25,15 @@ import Testing
             input 7
             resumed
             modified /a%20b 11
+            watched
+            missed-changes
+            clock 11
+            folder /a%20b 6
+            named 6 /c moved-in 9 job
+            named 6 /c changed 0 other
+            replaced 6 /c
+            mode 9 384 unknown
+            truncated 8
             gap
             end 12
 
@@ -38,6 +47,7 @@ import Testing
         "a damaged line, or a path that leaves its folder, ends the segment with a gap",
         arguments: [
             "end 1", "listed /..\n", "listed /%2e%2e\n", "listed /a%2fb\n", "listed a\n", "closed 1 -1\n", "\0\n",
+            "replaced 1 /..\n", "replaced 1 /a/b\n", "replaced 1 \n",
         ]
     )
     func damage(line: String) { #expect(JournalRecord.parse(Array("read 1\n\(line)".utf8)) == [.read(1), .gap]) }

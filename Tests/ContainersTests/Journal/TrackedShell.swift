@@ -7,6 +7,12 @@ import Testing
 
 /// A shell in a mount namespace of its own, which stands in for a job's container under a real tracker.
 final class TrackedShell {
+    /// Whether the kernel lets the tracker save a file before truncate(2), which Linux does since 6.14.
+    static let kernelHoldsTruncations = {
+        let release = ((try? FileSystem.readLine("/proc/sys/kernel/osrelease")) ?? "").split { !$0.isNumber }
+        return !release.compactMap { Int($0) }.lexicographicallyPrecedes([6, 14])
+    }()
+
     let folder = "/tmp/godwit-journal-\(getpid())-\(UInt32.random(in: 0 ... .max))"
     private let isVolume: Bool
     /// Whether the journal outlasts a lost node.
@@ -81,7 +87,9 @@ final class TrackedShell {
     func checkpoint() async throws {
         let segment = SegmentID.checkpoint(UInt32(checkpoints.count + 1), of: incarnation)
         checkpoints.append(segment)
-        let processes = [try #require(running).shell]
+        let shell = try #require(running).shell
+        let children = try FileSystem.readText("/proc/\(shell)/task/\(shell)/children").split(separator: " ")
+        let processes = [shell] + children.compactMap { Int32($0) }
         try await channel.call(.checkpoint(segment: segment, processes: processes), timeout: .seconds(60))
         try store["job"].export(segment, to: images("\(checkpoints.count)"), oldest: checkpoints.suffix(2).first)
         // As long as a dump would take at least: file times advance in ticks of the kernel's clock.
@@ -92,6 +100,8 @@ final class TrackedShell {
         let (shell, tracker, stream) = try #require(running)
         // Without its input the shell would exit first, and the tracker would complete the journal.
         defer { withExtendedLifetime(stream) {} }
+        // The job does not wait for the records of its renames, and the tracker may not have had a processor yet.
+        if losingNode, channel.isAlive { try await channel.call(.summarize, timeout: .seconds(60)) }
         running = nil
         await onThread {
             Self.end(losingNode ? [tracker, shell] : [shell])

@@ -8,6 +8,9 @@ struct FileVersion: Hashable, Sendable {
     /// Unix time in nanoseconds.
     var modified: Int64
 
+    /// The first 4 KiB of this version, which are sampled beside its last ones.
+    var head: FileVersion { FileVersion(id: id, size: min(size, 4096), modified: modified) }
+
     /// Compares size and modification time only, because a recreated file has a new ID.
     func hasSameSizeAndTime(_ other: FileVersion) -> Bool { size == other.size && modified == other.modified }
 }
@@ -34,13 +37,13 @@ struct FileEntry: Equatable, Sendable {
 
 /// The ways in which a job can modify an open file, from least to most destructive.
 enum WriteAccess: Int, Comparable, Sendable {
-    /// The file is open with `O_APPEND`.
+    /// The file is write-only and open with `O_APPEND`.
     case appends
     /// The file is write-only and positioned at its end.
     ///
     /// If the job later seeks back and overwrites data, it is expected to write the same bytes again after a restore.
     case extends
-    /// The file is open for reading and writing, and positioned at its end.
+    /// The file is open for reading and writing, and positioned at its end or open with `O_APPEND`.
     case probablyExtends
     case rewrites
     /// The file is written through a shared mapping, which may not update the modification time.

@@ -9,17 +9,9 @@ struct FileHistory: Sendable {
         var offset: Int64
     }
 
-    /// The metadata of each path at the checkpoint.
-    private(set) var originalEntries: [MountPath: FileEntry] = [:]
-    /// A path of each file in ``originalEntries``.
-    private(set) var originalPaths: [FileID: MountPath] = [:]
-    /// Paths that the job has created.
-    private(set) var absentAtCheckpoint: Set<MountPath> = []
-    /// The folders whose entries were all recorded.
-    private(set) var listedFolders: Set<MountPath> = []
-    /// The folders that were first listed after the job had resumed, with their modification times then.
-    private(set) var lateListings: [MountPath: Int64] = [:]
-    private(set) var workFolders: Set<MountPath> = []
+    private(set) var tree: CheckpointTree
+    private(set) var workFolders: Set<FileID> = []
+    private(set) var modes: [FileID: ModeHistory] = [:]
     /// The files that the job wrote before the checkpoint.
     private(set) var writtenBeforeCheckpoint: [FileID: Ownership] = [:]
     /// The files that were open at the checkpoint, or were opened since.
@@ -28,7 +20,8 @@ struct FileHistory: Sendable {
     private(set) var openAtCheckpoint: Set<FileID> = []
     /// The files that the job read before the checkpoint.
     private(set) var inputs: Set<FileID> = []
-    private(set) var createdFiles: Set<FileID> = []
+    /// The files that the job has created, with the paths that it gave them.
+    private(set) var createdFiles: [FileID: MountPath] = [:]
     private(set) var writes: [FileID: WriteAccess] = [:]
     private(set) var appendedFiles: Set<FileID> = []
     private(set) var copies: [FileVersion: Copy] = [:]
@@ -48,6 +41,8 @@ struct FileHistory: Sendable {
     let endTime: Int64?
     /// Whether the journal recorded every file that was opened, by every container since the checkpoint.
     let isComplete: Bool
+    /// Whether the journal has every change that the job made to names and modes, so that any other is not the job's.
+    let isWatched: Bool
     /// False if the checkpoint stopped the job and no container has run since.
     let hasRun: Bool
     /// Whether the checkpoint has a listing of every folder.
@@ -70,41 +65,36 @@ struct FileHistory: Sendable {
             && containerSegments.dropFirst(isStopped ? 1 : 0).allSatisfy {
                 ($0.endTime != nil || $0.isLost) && !$0.records.contains(.gap)
             }
+        isWatched =
+            isComplete
+            && containerSegments.dropFirst(isStopped ? 1 : 0).allSatisfy {
+                $0.endTime != nil && $0.records.contains(.watched) && !$0.records.contains(.missedChanges)
+            }
         endTime = containerSegments.last?.endTime
+        tree = CheckpointTree(segments)
         let startsFromScratch = segments.first?.attempt != nil
         for (index, segment) in segments.enumerated() {
             let successorStart =
                 segments[index...].first { $0.id.incarnation > segment.id.incarnation }?.startTime ?? .max
-            var hasResumed = index > 0
+            var isSuperseded = false
             for record in segment.records {
                 switch record {
                 // A frozen container can still exist when the job's next container starts. Its journal then attributes
                 // the next container's writes to an outside process, so ignore those records.
                 case .shared(_, let time) where time >= successorStart: break
+                case .clock(let time): isSuperseded = time >= successorStart
+                case .named(_, _, _, let author), .mode(_, _, let author):
+                    if author == .job || !isSuperseded { add(record, of: segment) }
                 // The segment in which the job created the file may have been pruned.
                 case .owned(let path, let id, let ownership) where startsFromScratch && ownership.contains(.created):
-                    add(.created(path, id), of: segment)
+                    if createdFiles[id] == nil { add(.created(path, id), of: segment) }
                     if ownership.contains(.shared) { writtenByOthers.insert(id) }
                 case .open(let id) where index == 0: openAtCheckpoint.insert(id)
-                case .resumed: hasResumed = true
-                case .modified(let path, let time):
-                    if hasResumed, !listedFolders.contains(path), !wasAbsent(path) { lateListings[path] = time }
                 default: add(record, of: segment)
                 }
             }
-            if index == 0 {
-                coversMount =
-                    !originalEntries.isEmpty
-                    && originalEntries.allSatisfy { $1.kind != .folder || listedFolders.contains($0) }
-            }
+            if index == 0 { coversMount = tree.isFullyListed }
         }
-    }
-
-    /// Whether the path is known not to have existed at the checkpoint.
-    func wasAbsent(_ path: MountPath) -> Bool {
-        guard originalEntries[path] == nil, let parent = path.parent else { return false }
-        if absentAtCheckpoint.contains(path) || listedFolders.contains(parent) { return true }
-        return originalEntries[parent].map { $0.kind != .folder } ?? wasAbsent(parent)
     }
 
     /// Whether the job has ever written the file, or has had it open since the checkpoint.
@@ -112,24 +102,30 @@ struct FileHistory: Sendable {
 
     private mutating func add(_ record: JournalRecord, of segment: Segment) {
         switch record {
-        case .seen(let path, let entry):
-            guard originalEntries[path] == nil, !wasAbsent(path) else { return }
-            if createdFiles.contains(entry.id) {
-                absentAtCheckpoint.insert(path)
-            } else {
-                originalEntries[path] = entry
-                originalPaths[entry.id] = originalPaths[entry.id] ?? path
-            }
-        case .listed(let path): listedFolders.insert(path)
-        case .worksIn(let path): workFolders.insert(path)
+        case .seen(let path, let entry): tree.see(entry, at: path, isNew: createdFiles[entry.id] != nil)
+        case .folder(let path, let id): tree.seeNewFolder(id, at: path)
+        case .listed(let path): tree.list(path)
+        case .named(let name, let change, let id, let author):
+            tree.change(name, change, to: id, by: author)
+            // A rollback removes only what is the job's, even if no event has said so.
+            if author == .job, change == .changed, !segment.id.isRollback { tree.replace(name) }
+        case .replaced(let name): tree.replace(name)
+        case .mode(let id, let mode, let author):
+            modes[tree.resolved(id), default: ModeHistory()].authors.insert(author)
+            if author != .other { modes[tree.resolved(id)]?.ownModes.append(mode) }
+        case .truncated(let id):
+            usedFiles.insert(id)
+            writes[id] = max(.rewrites, writes[id] ?? .rewrites)
+        case .worksIn(let path): workFolders.insert(tree.folder(at: path))
         case .owned(_, let id, let ownership): writtenBeforeCheckpoint[id] = writtenBeforeCheckpoint[id] ?? ownership
         case .read(let id): usedFiles.insert(id)
         case .input(let id): inputs.insert(id)
         case .created(let path, let id):
-            guard originalPaths[id] == nil else { return }
-            createdFiles.insert(id)
+            guard tree.names[id] == nil else { return }
+            createdFiles[id] = path
             usedFiles.insert(id)
-            if originalEntries[path] == nil { absentAtCheckpoint.insert(path) }
+            // A rollback records its names itself.
+            if !segment.id.isRollback { tree.create(id, at: path) }
         case .writes(_, let version, let access): addWrite(to: version, access, isRollback: segment.id.isRollback)
         case .copied(let version, let offset):
             guard copies[version] == nil, version.size == 0 || version.size <= segment.dataSize - offset else { return }
@@ -141,7 +137,7 @@ struct FileHistory: Sendable {
         case .closed(let id, let size): closedSizes[id] = size
         // Nobody has watched for other writers since.
         case .lost: unwatchedFiles.formUnion(writes.keys)
-        case .begin, .origin, .resumed, .modified, .open, .gap, .end: break
+        case .begin, .origin, .resumed, .modified, .open, .watched, .missedChanges, .clock, .gap, .end: break
         }
     }
 
@@ -151,7 +147,7 @@ struct FileHistory: Sendable {
         // An unexpected size or time reveals another writer. A size of 0 is no evidence, because NFS can truncate a
         // file before the job's own open is reported.
         if !isRollback, version.size > 0 {
-            let expected = writes[id] == nil ? originalPaths[id].flatMap { originalEntries[$0] }?.version : nil
+            let expected = writes[id] == nil ? tree.original(id)?.version : nil
             if expected ?? version != version || closedSize ?? version.size != version.size {
                 writtenByOthers.insert(id)
             }

@@ -12,7 +12,7 @@ enum JournalRecord: Equatable, Sendable {
     case seen(MountPath, FileEntry)
     /// The preceding records were made while the job was frozen.
     case resumed
-    /// A folder's modification time when it was listed.
+    /// A folder's modification time when it was listed, which is read and ignored.
     case modified(MountPath, time: Int64)
     /// Every entry of the folder has been recorded.
     case listed(MountPath)
@@ -40,6 +40,22 @@ enum JournalRecord: Equatable, Sendable {
     case unwatched(FileID)
     /// The size with which the job last closed a file on a network file system.
     case closed(FileID, size: Int64)
+    /// The segment has a record of every name and mode that the job changes.
+    case watched
+    /// Some changes of names or modes are missing from the segment, although it is ``watched``.
+    case missedChanges
+    /// The time at which the following changes by others were noticed.
+    case clock(Int64)
+    /// The path now names this folder, which is newer than the segment.
+    case folder(MountPath, FileID)
+    /// A name was changed, and then named this file; the ID is 0 if it named nothing, or if the author is not the job.
+    case named(EntryName, NameChange, FileID, by: Author)
+    /// The job's latest rename to this name has replaced something.
+    case replaced(EntryName)
+    /// The attributes of a file or folder were changed, and it then had this mode.
+    case mode(FileID, UInt32, by: Author)
+    /// The job has truncated the file.
+    case truncated(FileID)
     /// Some of the job's file accesses may be missing from the segment.
     case gap
     case end(time: Int64)
@@ -71,6 +87,15 @@ enum JournalRecord: Equatable, Sendable {
         case .exposed(let id): "exposed \(id)\n"
         case .unwatched(let id): "unwatched \(id)\n"
         case .closed(let id, let size): "closed \(id) \(size)\n"
+        case .watched: "watched\n"
+        case .missedChanges: "missed-changes\n"
+        case .clock(let time): "clock \(time)\n"
+        case .folder(let path, let id): "folder \(path.text) \(id)\n"
+        case .named(let name, let change, let id, let author):
+            "named \(name.folder) \(name.leaf.text) \(change.rawValue) \(id) \(author.rawValue)\n"
+        case .replaced(let name): "replaced \(name.folder) \(name.leaf.text)\n"
+        case .mode(let id, let mode, let author): "mode \(id) \(mode) \(author.rawValue)\n"
+        case .truncated(let id): "truncated \(id)\n"
         case .gap: "gap\n"
         case .end(let time): "end \(time)\n"
         case .lost: "lost\n"
@@ -120,6 +145,14 @@ private struct Fields {
         case "exposed": try .exposed(number())
         case "unwatched": try .unwatched(number())
         case "closed": try .closed(number(), size: size())
+        case "watched": .watched
+        case "missed-changes": .missedChanges
+        case "clock": try .clock(number())
+        case "folder": try .folder(path(), number())
+        case "named": try .named(name(), choice(), number(), by: choice())
+        case "replaced": try .replaced(name())
+        case "mode": try .mode(number(), number(), by: choice())
+        case "truncated": try .truncated(number())
         case "gap": .gap
         case "end": try .end(time: number())
         case "lost": .lost
@@ -129,7 +162,7 @@ private struct Fields {
 
     private mutating func entry() throws -> FileEntry {
         try FileEntry(
-            kind: Self.require(FileEntry.Kind(rawValue: word())),
+            kind: choice(),
             version: version(),
             mode: number(),
             user: number(),
@@ -147,6 +180,16 @@ private struct Fields {
             names.reduce(MountPath.top, { $0.appending($1) }).text == text
         else { throw Malformed() }
         return MountPath(encoded: text)
+    }
+
+    private mutating func name() throws -> EntryName {
+        let name = try EntryName(folder: number(), leaf: path())
+        guard name.leaf.parent == .top else { throw Malformed() }
+        return name
+    }
+
+    private mutating func choice<Value: RawRepresentable<String>>() throws -> Value {
+        try Self.require(Value(rawValue: word()))
     }
 
     private mutating func version() throws -> FileVersion {

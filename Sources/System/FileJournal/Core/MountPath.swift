@@ -20,6 +20,9 @@ struct MountPath: Hashable, Comparable, Sendable {
     /// The enclosing folders, nearest first.
     var ancestors: some Sequence<MountPath> { sequence(first: self, next: \.parent).dropFirst() }
 
+    /// The last component, as a path of its own.
+    var leaf: MountPath { lastSlash.map { MountPath(encoded: String(text[$0...])) } ?? .top }
+
     var name: [UInt8] { lastSlash.map { Self.decode(text[$0...].dropFirst()) } ?? [] }
 
     /// The decoded path, without the leading slash.
@@ -37,6 +40,8 @@ struct MountPath: Hashable, Comparable, Sendable {
     var isDatabaseJournal: Bool { ["-wal", "-shm", "-journal"].contains(where: text.hasSuffix) }
 
     func appending(_ name: some Collection<UInt8>) -> MountPath { MountPath(encoded: text + "/" + Self.encode(name)) }
+
+    func appending(_ path: MountPath) -> MountPath { MountPath(encoded: text + path.text) }
 
     private var lastSlash: String.Index? { text.utf8.lastIndex(of: UInt8(ascii: "/")) }
 

@@ -1,57 +1,89 @@
-/// The current state of the paths that a ``FileHistory`` covers.
-struct MountScan: Sendable {
-    var entries: [MountPath: FileEntry] = [:]
-    /// Folders that could not be listed.
-    var unreadableFolders: Set<MountPath> = []
-    /// The modification times of the folders whose contents were not recorded; nil if not all of them were examined.
-    var unlistedFolders: [MountPath: Int64]? = [:]
-    /// Files that appear to have only been appended to: the bytes before their former end are unchanged.
-    var extendedFiles: Set<FileID> = []
-    /// Files that a process of this machine has open for writing.
-    var openForWriting: Set<FileID> = []
-    /// SQLite databases and their journals, which support concurrent writers.
-    var databases: Set<FileID> = []
-    /// The files that other jobs have written; nil unless the journals of all of them could be read.
-    var writtenByOtherJobs: Set<FileID>?
-    /// The files written by other members of the job's gang (jobs that are scheduled together).
-    ///
-    /// Each member restores or reports its own files.
-    var writtenByMembers: Set<FileID> = []
-    /// How far the file system's clock may be from the node's, in nanoseconds.
-    var clockTolerance: Int64 = 0
-}
-
-/// The steps that roll a mount back to a checkpoint, and the differences that will remain.
+/// The changes that roll a mount back to a checkpoint, and the differences that will remain.
 struct RollbackPlan: Equatable, Sendable {
     /// The method for restoring a file's content.
     enum Content: Equatable, Sendable {
         case truncated
         case rewritten(FileHistory.Copy)
-        case recreated(FileHistory.Copy)
+        /// An empty file needs no copy.
+        case recreated(FileHistory.Copy?)
     }
 
-    /// The files and links created since the checkpoint, which are removed; files are moved to a backup.
-    var removals: Set<MountPath> = []
-    var newFolders: Set<MountPath> = []
-    var missingFolders: Set<MountPath> = []
-    var missingLinks: Set<MountPath> = []
-    /// The current path of each renamed file, keyed by its original path.
-    var moves: [MountPath: MountPath] = [:]
-    var contents: [MountPath: Content] = [:]
-    var modes: Set<MountPath> = []
-    /// Changes of unknown origin, and files that others have written too.
-    var uncertainPaths: Set<MountPath> = []
+    /// One operation on a name, and on what it holds at that moment.
+    enum Step: Equatable, Sendable {
+        case remove(FileEntry)
+        case move(FileEntry, from: EntryName)
+        /// Creates a folder or a symbolic link.
+        case create(FileEntry)
+        case setMode(UInt32)
+        /// `current` is the file as it was scanned, unless it is recreated.
+        case restore(FileEntry, Content, current: FileEntry?)
+    }
+
+    /// The files, links and folders that the job has made, which are removed; files are moved to a backup.
+    var removals: Set<EntryName> = []
+    /// The folders and links that the job has deleted.
+    var creations: Set<EntryName> = []
+    /// The current name of each renamed file or folder, keyed by its original name.
+    var moves: [EntryName: EntryName] = [:]
+    var contents: [EntryName: Content] = [:]
+    var modes: Set<EntryName> = []
+    /// Changes that concern the job, but are somebody else's or of unknown origin.
+    var uncertainNames: Set<EntryName> = []
     /// The job's own changes that cannot be undone.
-    var conflicts: Set<MountPath> = []
+    var conflicts: Set<EntryName> = []
     /// Open files that are recreated with a new inode number, which programs such as xz notice.
-    var pathsWithNewInode: Set<MountPath> = []
+    var namesWithNewInode: Set<EntryName> = []
     /// Files for which planning detected a writer outside the job.
     var sharedFiles: Set<FileID> = []
 
-    /// The paths that the steps change.
-    var paths: Set<MountPath> {
-        [newFolders, missingFolders, missingLinks, modes, Set(moves.keys), Set(contents.keys)].reduce(removals) {
-            $0.union($1)
+    /// The names that the steps change.
+    var names: Set<EntryName> { removals.union(creations).union(moves.keys).union(contents.keys).union(modes) }
+
+    /// The operations in the order in which they can be carried out.
+    ///
+    /// `subject` is the name in the plan that a step serves.
+    func steps(to tree: CheckpointTree, from now: MountScan) -> [(subject: EntryName, name: EntryName, step: Step)] {
+        func current(_ name: EntryName) -> FileEntry? { now.entries[moves[name] ?? name] }
+        func parentsFirst(_ names: some Sequence<EntryName>, in folders: [FileID: EntryName]) -> [EntryName] {
+            names.map { ($0, $0.path(in: folders) ?? .top) }.sorted { $0.1 < $1.1 }.map(\.0)
         }
+        var steps: [(subject: EntryName, name: EntryName, step: Step)] = []
+        let removed = parentsFirst(removals, in: now.folders)
+        // The job may have taken away a permission that the later steps need.
+        for name in parentsFirst(modes, in: tree.names) + removed.filter({ now.entries[$0]?.kind == .folder }) {
+            guard let entry = current(name) else { continue }
+            let mode = entry.mode | (entry.kind == .folder ? 0o700 : 0o600)
+            if mode != entry.mode { steps.append((name, moves[name] ?? name, .setMode(mode))) }
+        }
+        // Rename in two steps, because entries may have swapped names, or folders their places in the tree.
+        var parked: [EntryName: EntryName] = [:]
+        for name in parentsFirst(moves.keys, in: tree.names) {
+            guard let source = moves[name], let entry = now.entries[source] else { continue }
+            let place = source.chain(in: now.folders).first { now.folders[$0.folder].map(removals.contains) != true }
+            let leaf = MountPath.top.appending(
+                ".godwit-moving-\(stableHash("\(name.folder)\(name.leaf.text)".utf8))".utf8
+            )
+            let temporary = EntryName(folder: (place ?? source).folder, leaf: leaf)
+            parked[name] = temporary
+            if source != temporary { steps.append((name, temporary, .move(entry, from: source))) }
+        }
+        for name in removed.reversed() {
+            if let entry = now.entries[name] { steps.append((name, name, .remove(entry))) }
+        }
+        for name in parentsFirst(creations.union(moves.keys).union(contents.keys), in: tree.names) {
+            guard let old = tree.entries[name] else { continue }
+            if let source = parked[name], let entry = current(name) {
+                steps.append((name, name, .move(entry, from: source)))
+            }
+            if creations.contains(name) { steps.append((name, name, .create(old))) }
+            if let content = contents[name] {
+                steps.append((name, name, .restore(old, content, current: current(name))))
+            }
+        }
+        let newFolders = creations.filter { tree.entries[$0]?.kind == .folder }
+        for name in parentsFirst(modes.union(newFolders), in: tree.names).reversed() {
+            if let old = tree.entries[name] { steps.append((name, name, .setMode(old.mode))) }
+        }
+        return steps
     }
 }

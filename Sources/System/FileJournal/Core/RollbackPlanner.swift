@@ -1,275 +1,220 @@
-/// Decides which differences between a mount and a checkpoint are the job's own, and how to undo them.
+/// Decides how to undo the job's changes to a mount since a checkpoint.
 ///
 /// Each difference is undone, reported as a conflict (the job's own change, which cannot be undone), reported as
-/// uncertain (the writer is unknown), or ignored as another writer's change that does not concern the job. The
-/// invariant is that no step touches a file that somebody else may have written.
+/// uncertain (another or an unknown author has changed something that concerns the job), or ignored. The invariant is
+/// that no step undoes a change that somebody else has made.
 struct RollbackPlanner {
     private let history: FileHistory
-    private let scanResult: MountScan
-    /// Whether other jobs could write the mount since the checkpoint.
-    private let hasOtherWriters: Bool
-    /// The new path of each file that was created, renamed or linked since the checkpoint.
-    private var newPaths: [FileID: MountPath] = [:]
+    private let now: MountScan
+    private let attribution: Attribution
+    /// The names that hold something else than at the checkpoint, by the ID of what they hold.
+    private var arrivals: [FileID: [EntryName]] = [:]
     private var plan = RollbackPlan()
 
+    private var tree: CheckpointTree { history.tree }
+
     static func plan(_ history: FileHistory, now: MountScan, hasOtherWriters: Bool) -> RollbackPlan {
-        var planner = Self(history: history, scanResult: now, hasOtherWriters: hasOtherWriters)
+        let attribution = Attribution(history, now: now, hasOtherWriters: hasOtherWriters)
+        var planner = Self(history: history, now: now, attribution: attribution)
         if history.hasRun { planner.planRollback() } else { planner.findChangesWhileStopped() }
-        let uncertainPaths = planner.plan.uncertainPaths.filter { !planner.isLeftToOtherMember($0) }
-        planner.plan.uncertainPaths = uncertainPaths
+        planner.plan.uncertainNames = planner.plan.uncertainNames.filter { !attribution.isLeftToOtherMember($0) }
         return planner.plan
     }
 
     private mutating func findChangesWhileStopped() {
-        for (path, entry) in history.originalEntries where history.isUsedByJob(entry.id) {
-            if scanResult.entries[path]?.version.hasSameSizeAndTime(entry.version) != true {
-                plan.uncertainPaths.insert(path)
-            }
+        for (name, old) in tree.entries where attribution.isUsed(old) {
+            let current = now.entries[name]
+            let isKept = old.kind == .file ? current?.version.hasSameSizeAndTime(old.version) : current?.id == old.id
+            if isKept != true { markUncertain(name) }
         }
-        plan.uncertainPaths.formUnion(history.absentAtCheckpoint.filter { scanResult.entries[$0] != nil })
     }
 
     private mutating func planRollback() {
-        let newEntries = scanResult.entries.filter { path, entry in
-            guard let old = history.originalEntries[path] else { return history.wasAbsent(path) }
-            return !isSame(old, entry)
-        }.sorted { $0.key < $1.key }
-        for (path, entry) in newEntries { newPaths[entry.id] = path }
-        plan.sharedFiles = Set(
-            scanResult.entries.values.filter { history.writes[$0.id] != nil && isKnownShared($0) }.map(\.id)
-        )
-        let files = history.originalEntries.filter { $0.value.kind == .file }.sorted { $0.key < $1.key }
-        for (path, old) in files { restoreFile(old, at: path) }
-        let moved = Set(plan.moves.values)
-        var isOnlyWriter = !hasOtherWriters
-        for (path, entry) in newEntries where entry.kind == .file && !moved.contains(path) {
-            removeNewFile(entry, at: path)
-            if !history.isUsedByJob(entry.id), !plan.removals.contains(path) { isOnlyWriter = false }
+        for (name, entry) in now.entries where tree.entries[name].map({ !isSame($0, entry) }) ?? tree.wasAbsent(name) {
+            arrivals[entry.id, default: []].append(name)
         }
-        planFoldersAndLinks(newEntries.filter { $0.value.kind != .file }, isOnlyWriter: isOnlyWriter)
+        plan.sharedFiles = Set(
+            now.entries.values.filter { history.writes[$0.id] != nil && attribution.isKnownShared($0) }.map(\.id)
+        )
+        for (name, old) in tree.entries {
+            if let current = now.entries[name], isSame(old, current) {
+                restore(old, in: current, at: name)
+            } else {
+                bringBack(old, to: name)
+            }
+        }
+        let keptFiles = Set(
+            tree.entries.filter { now.entries[$0]?.id == $1.id || plan.moves[$0] != nil }.map(\.value.id)
+        )
+        for name in arrivals.values.joined() {
+            if let entry = now.entries[name] { remove(entry, at: name, hasOtherName: keptFiles.contains(entry.id)) }
+        }
         dropBlockedSteps()
         reportUntrackedChanges()
     }
 
     private func isSame(_ old: FileEntry, _ current: FileEntry) -> Bool {
         guard old.kind == current.kind else { return false }
+        if old.id == current.id { return true }
+        guard old.kind != .folder, tree.names[current.id] == nil else { return false }
         guard old.kind == .file else { return old.target == current.target }
         // Some file systems report a different file ID on each node.
-        return old.id == current.id
-            || old.version.hasSameSizeAndTime(current.version) && history.writes[old.id] != .maps
-                && !history.usedFiles.contains(current.id) && history.originalPaths[current.id] == nil
+        return old.version.hasSameSizeAndTime(current.version) && history.writes[old.id] != .maps
+            && !history.usedFiles.contains(current.id)
     }
 
-    // MARK: Who wrote a file
+    // MARK: What existed at the checkpoint
 
-    private func isLeftToOtherMember(_ path: MountPath) -> Bool {
-        let files = [history.originalEntries[path], scanResult.entries[path]].compactMap { $0?.id }
-        return !files.isEmpty
-            && files.allSatisfy { id in
-                let isOwn =
-                    history.writes[id] != nil || history.writtenBeforeCheckpoint[id] != nil
-                    || history.createdFiles.contains(id)
-                return scanResult.writtenByMembers.contains(id) && !isOwn
-            }
-    }
-
-    private func isKnownShared(_ entry: FileEntry) -> Bool {
-        history.writtenByOthers.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size
-            || history.endTime.map { entry.version.modified > $0 &+ scanResult.clockTolerance } ?? false
-    }
-
-    private func mayBeShared(_ entry: FileEntry) -> Bool {
-        let id = entry.id
-        if isKnownShared(entry) { return true }
-        if hasOtherWriters, history.openedByOtherWriters.contains(id) || scanResult.openForWriting.contains(id) {
-            return true
-        }
-        if history.isComplete, !history.unwatchedFiles.contains(id) { return false }
-        let ownership = history.writtenBeforeCheckpoint[id] ?? []
-        let isCreator = ownership.contains(.created) || history.createdFiles.contains(id)
-        let isLikelyShared = !isCreator || history.appendedFiles.contains(id) || scanResult.databases.contains(id)
-        return ownership.contains(.shared)
-            || hasOtherWriters && scanResult.writtenByOtherJobs?.contains(id) ?? isLikelyShared
-    }
-
-    /// How the job has written a file; nil if it has not.
-    ///
-    /// If the journal is incomplete and no other job could write the mount, the job is assumed to have kept writing the
-    /// files that it had created and was writing before the checkpoint.
-    private func access(to id: FileID) -> WriteAccess? {
-        if let access = history.writes[id] { return access }
-        let wasWriting = history.writtenBeforeCheckpoint[id] == [.created, .active]
-        return wasWriting && !history.isComplete && !hasOtherWriters ? .probablyExtends : nil
-    }
-
-    // MARK: Files
-
-    private mutating func restoreFile(_ old: FileEntry, at path: MountPath) {
-        if let current = scanResult.entries[path], isSame(old, current) {
-            return restoreContent(old, of: current, at: path)
-        }
-        // Another task may have claimed this input by renaming or deleting it.
-        let mayBeClaimed =
-            hasOtherWriters && history.writtenBeforeCheckpoint[old.id] == nil && history.writes[old.id] == nil
-        if let source = newPaths.removeValue(forKey: old.id), let current = scanResult.entries[source] {
-            let isKnown = history.isUsedByJob(old.id) || history.inputs.contains(old.id)
-            guard isKnown, !mayBeClaimed, !mayBeShared(current) else { return markUncertain(path) }
-            plan.moves[path] = source
-            return restoreContent(old, of: current, at: path)
-        }
-        if let occupant = scanResult.entries[path], !history.isUsedByJob(occupant.id) {
-            if history.isUsedByJob(old.id) || !isForeign(occupant) { markUncertain(path) }
-        } else if history.writtenByOthers.contains(old.id) || !history.isUsedByJob(old.id) {
-            markUncertain(path)
-        } else if let copy = history.copies[old.version] {
-            plan.contents[path] = .recreated(copy)
-            if mayBeClaimed { markUncertain(path) }
-            if history.openAtCheckpoint.contains(old.id), !path.isDatabaseJournal {
-                plan.pathsWithNewInode.insert(path)
-            }
-        } else if history.usedFiles.contains(old.id) {
-            plan.conflicts.insert(path)
-        } else {
-            markUncertain(path)
-        }
-    }
-
-    private mutating func restoreContent(_ old: FileEntry, of current: FileEntry, at path: MountPath) {
-        let isChanged = !old.version.hasSameSizeAndTime(current.version) || history.writes[old.id] == .maps
-        guard let access = access(to: old.id) else {
-            // truncate(2) causes no open event, so the job may have shrunk the file without a journal record.
-            let mayBeOwn = !history.isComplete || current.size < old.size
-            if isChanged, mayBeOwn || history.isUsedByJob(old.id) { markUncertain(path) }
+    /// Plans for a name that no longer holds what it held at the checkpoint.
+    private mutating func bringBack(_ old: FileEntry, to name: EntryName) {
+        let author = attribution.author(of: name)
+        guard author == .job else {
+            let mayBeOwn = author == .unknown && (attribution.mayBeOwn(name) || history.inputs.contains(old.id))
+            if mayBeOwn || attribution.isUsed(old) { markUncertain(name) }
             return
         }
-        if mayBeShared(current) {
-            if isChanged { markUncertain(path) }
-            return
-        }
-        if old.mode != current.mode { plan.modes.insert(path) }
-        if let copy = history.copies[old.version] {
-            // Rewrite even a file that looks unchanged, because some file systems store times in whole seconds.
-            plan.contents[path] = .rewritten(copy)
-        } else if isChanged, access <= .probablyExtends, scanResult.extendedFiles.contains(old.id) {
-            plan.contents[path] = .truncated
-            if access == .probablyExtends { markUncertain(path) }
-        } else if isChanged, history.writes[old.id] == nil {
-            markUncertain(path)
-        } else if isChanged {
-            plan.conflicts.insert(path)
-        }
-    }
-
-    private mutating func removeNewFile(_ entry: FileEntry, at path: MountPath) {
-        let keepsName = history.originalPaths[entry.id].map {
-            scanResult.entries[$0]?.id == entry.id || plan.moves[$0] != nil
-        }
-        let isNewLink = keepsName == true && history.isUsedByJob(entry.id)
-        let replacesLostFile =
-            history.originalEntries[path]?.kind == .file && plan.moves[path] == nil && plan.contents[path] == nil
-        // If the job is killed while its open(2) waits for the fanotify reply, the kernel drops the event and leaves an
-        // empty file.
-        let killWindowNanoseconds: Int64 = 2_000_000_000
-        let isAbortedOpen =
-            entry.size == 0 && !hasOtherWriters && history.isComplete && !scanResult.openForWriting.contains(entry.id)
-            && history.endTime.map { entry.version.modified > max(history.startTime, $0 &- killWindowNanoseconds) }
-                == true
-        if history.createdFiles.contains(entry.id) || isNewLink || isAbortedOpen, !mayBeShared(entry), !replacesLostFile
+        if let index = arrivals[old.id]?.firstIndex(where: { attribution.author(of: $0) == .job }),
+            let source = arrivals[old.id]?.remove(at: index), let current = now.entries[source]
         {
-            plan.removals.insert(path)
-        } else if !isForeign(entry) {
-            markUncertain(path)
+            if current.kind == .file, attribution.isKnownShared(current) { return markUncertain(name) }
+            plan.moves[name] = source
+            return restore(old, in: current, at: name)
+        }
+        // Somebody else has renamed or written it too.
+        if arrivals[old.id]?.isEmpty == false || history.writtenByOthers.contains(old.id) { return markUncertain(name) }
+        let copy = history.copies[old.version]
+        if old.kind == .file, copy != nil || old.size == 0 {
+            plan.contents[name] = .recreated(copy)
+            if history.openAtCheckpoint.contains(old.id), !name.leaf.isDatabaseJournal {
+                plan.namesWithNewInode.insert(name)
+            }
+        } else if old.kind == .file {
+            plan.conflicts.insert(name)
+        } else if old.kind == .other {
+            markUncertain(name)
+        } else {
+            plan.creations.insert(name)
+            if old.kind == .folder, !history.isWatched, !tree.listedFolders.contains(old.id) { markUncertain(name) }
         }
     }
 
-    /// Whether a process outside the job certainly created the file.
-    ///
-    /// This excludes a file older than the checkpoint, which the job may have renamed, and an empty file, which the job
-    /// may have been opening when it was killed.
-    private func isForeign(_ entry: FileEntry) -> Bool {
-        history.isComplete && entry.kind == .file && !history.isUsedByJob(entry.id) && entry.size > 0
-            && entry.version.modified > history.startTime
+    /// Plans the mode and content of something that still exists.
+    private mutating func restore(_ old: FileEntry, in current: FileEntry, at name: EntryName) {
+        if old.mode != current.mode, !tree.assumedFolders.contains(old.id) {
+            let author = attribution.authorOfMode(of: old, now: current)
+            if author == .job { plan.modes.insert(name) }
+            if author == .unknown, history.isUsedByJob(old.id) || history.modes[old.id] != nil { markUncertain(name) }
+        }
+        guard old.kind == .file else { return }
+        var isChanged = !old.version.hasSameSizeAndTime(current.version)
+        guard let access = attribution.access(to: old.id) else {
+            let mayBeTruncated = current.size < old.size && !history.isWatched && attribution.mayBeOwn(name)
+            if isChanged, mayBeTruncated || !history.isComplete || history.isUsedByJob(old.id) { markUncertain(name) }
+            return
+        }
+        // A mapping may not update the modification time, and the job may have set the old time again.
+        let maySetTime = history.modes[old.id]?.ownModes.isEmpty == false
+        if access == .maps || access == .rewrites && maySetTime { isChanged = true }
+        if attribution.mayBeShared(current) {
+            if isChanged { markUncertain(name) }
+        } else if let copy = history.copies[old.version] {
+            // Rewrite even a file that looks unchanged, because some file systems store times in whole seconds.
+            plan.contents[name] = .rewritten(copy)
+        } else if isChanged, old.size == 0 || access <= .probablyExtends && now.extendedFiles.contains(old.id) {
+            plan.contents[name] = .truncated
+            if access == .probablyExtends, old.size > 0 { markUncertain(name) }
+        } else if isChanged, history.writes[old.id] == nil {
+            markUncertain(name)
+        } else if isChanged {
+            plan.conflicts.insert(name)
+        }
     }
 
-    // MARK: Folders and links
+    // MARK: What is new
 
-    /// Plans the steps for folders and links, whose creation and deletion cause no fanotify events.
-    ///
-    /// They are attributed to the job if they are in its working folders and nobody else writes there.
-    private mutating func planFoldersAndLinks(_ newEntries: [(key: MountPath, value: FileEntry)], isOnlyWriter: Bool) {
-        let workFolders = Set(history.workFolders.flatMap { [$0] + $0.ancestors })
-        let vacatedPaths = plan.removals.union(plan.moves.values)
-        let vacatedFolders = Set(vacatedPaths.flatMap(\.ancestors))
-        func isOwn(_ path: MountPath) -> Bool {
-            let isInNewWorkFolder = ([path] + path.ancestors).contains {
-                history.wasAbsent($0) && (workFolders.contains($0) || vacatedFolders.contains($0))
-            }
-            let base =
-                path.ancestors.first { history.originalEntries[$0] != nil && scanResult.entries[$0] != nil } ?? .top
-            return isOnlyWriter && (isInNewWorkFolder || base == .top || workFolders.contains(base))
+    /// Plans for a name that holds something new; `hasOtherName` is true if that is a file with its original name too.
+    private mutating func remove(_ entry: FileEntry, at name: EntryName, hasOtherName: Bool) {
+        let author = attribution.author(of: name)
+        guard author == .job else {
+            if concernsJob(entry, at: name, by: author, hasOtherName: hasOtherName) { markUncertain(name) }
+            return
         }
-        var childCounts: [MountPath?: Int] = [:]
-        for path in scanResult.entries.keys where !vacatedPaths.contains(path) {
-            childCounts[path.parent, default: 0] += 1
+        // The old file cannot come back, and this one may be all that is left of it.
+        let replacesLostFile =
+            tree.entries[name]?.kind == .file && plan.moves[name] == nil && plan.contents[name] == nil
+            || tree.unrecordedLosses.contains(name) && tree.names[name.folder] != nil
+        let isOriginal = tree.names[entry.id] != nil
+        let isMade =
+            history.createdFiles[entry.id] != nil || tree.namedByJob.contains(entry.id)
+            || history.isComplete && !history.isWatched && attribution.mayBeAbortedOpen(entry)
+        let isOwn = isOriginal ? hasOtherName : entry.kind != .file || isMade && !attribution.mayBeShared(entry)
+        if isOwn, !replacesLostFile {
+            plan.removals.insert(name)
+        } else if tree.changes[name] != nil || concernsJob(entry, at: name, by: .unknown, hasOtherName: hasOtherName) {
+            markUncertain(name)
         }
-        for (path, entry) in newEntries.reversed() where childCounts[path, default: 0] == 0 {
-            let isUsed = entry.kind == .folder && (workFolders.contains(path) || vacatedFolders.contains(path))
-            guard isUsed || isOwn(path), !scanResult.unreadableFolders.contains(path) else {
-                markUncertain(path)
-                continue
-            }
-            if entry.kind == .folder { plan.newFolders.insert(path) } else { plan.removals.insert(path) }
-            childCounts[path.parent, default: 0] -= 1
+    }
+
+    /// Whether something new that stays in place can make the job's result wrong.
+    private func concernsJob(_ entry: FileEntry, at name: EntryName, by author: Author, hasOtherName: Bool) -> Bool {
+        guard author == .unknown else {
+            // A further name for a file does no harm: the rollback deals with the file under the job's name.
+            let isLink = hasOtherName || arrivals[entry.id]?.contains { attribution.author(of: $0) == .job } == true
+            return history.writes[entry.id] != nil && !isLink
         }
-        let needed = workFolders.union((Array(plan.moves.keys) + plan.contents.keys).flatMap(\.ancestors))
-        for (path, old) in history.originalEntries
-        where old.kind != .file && scanResult.entries[path].map({ isSame(old, $0) }) != true {
-            switch old.kind {
-            case .folder where needed.contains(path) || isOwn(path):
-                plan.missingFolders.insert(path)
-                if !history.listedFolders.contains(path) { markUncertain(path) }
-            case .link where isOwn(path): plan.missingLinks.insert(path)
-            default: markUncertain(path)
-            }
-        }
+        if !history.isComplete || tree.changes[name]?.authors.contains(.job) == true { return true }
+        guard entry.kind == .file else { return attribution.isUsed(entry) || attribution.mayBeOwn(name) }
+        // The job creates files only by opening them, but it may have renamed or linked an older one.
+        let isOlder = entry.version.modified < history.startTime
+        return history.writes[entry.id] != nil || isOlder && history.isUsedByJob(entry.id)
+            || attribution.mayBeOwn(name) && (isOlder || attribution.mayBeAbortedOpen(entry))
     }
 
     // MARK: Changes that cannot be undone
 
-    /// Drops steps whose target path stays occupied, repeatedly, because a file that cannot move may block another.
+    /// Drops steps whose name stays occupied or whose folder is gone, repeatedly, because one may block another.
     private mutating func dropBlockedSteps() {
-        var targets = plan.missingFolders.union(plan.missingLinks).union(plan.moves.keys)
-        for case (let path, .recreated) in plan.contents { targets.insert(path) }
+        var targets = plan.creations.union(plan.moves.keys)
+        for case (let name, .recreated) in plan.contents { targets.insert(name) }
         while true {
-            let freed = plan.removals.union(plan.newFolders).union(plan.moves.values)
-            let blocked = targets.filter { scanResult.entries[$0] != nil && !freed.contains($0) }
+            keepOccupiedFolders()
+            let freed = plan.removals.union(plan.moves.values)
+            let blocked = targets.filter { name in
+                let hasFolder = now.folders[name.folder] != nil || tree.names[name.folder].map(targets.contains) == true
+                return !hasFolder || now.entries[name] != nil && !freed.contains(name)
+            }
             if blocked.isEmpty { return }
             targets.subtract(blocked)
-            for path in blocked {
-                plan.moves[path] = nil
-                plan.contents[path] = nil
-                plan.modes.remove(path)
-                plan.missingFolders.remove(path)
-                plan.missingLinks.remove(path)
-                markUncertain(path)
+            for name in blocked {
+                plan.moves[name] = nil
+                plan.contents[name] = nil
+                plan.modes.remove(name)
+                plan.creations.remove(name)
+                markUncertain(name)
             }
         }
     }
 
-    private mutating func reportUntrackedChanges() {
-        if !history.isComplete && !history.coversMount || scanResult.unlistedFolders == nil { markUncertain(.top) }
-        plan.uncertainPaths.formUnion(scanResult.unreadableFolders)
-        // chmod(2) causes no event, so a user may have changed the mode. Undoing that could expose the file.
-        for (path, old) in history.originalEntries where !plan.modes.contains(path) {
-            guard let current = scanResult.entries[plan.moves[path] ?? path], isSame(old, current) else { continue }
-            if current.mode != old.mode { markUncertain(path) }
-        }
-        // Without an earlier listing, only a folder's modification time shows that something in it was made, renamed or
-        // deleted.
-        for (path, modified) in history.lateListings.merging(scanResult.unlistedFolders ?? [:], uniquingKeysWith: max) {
-            if modified > history.startTime &- scanResult.clockTolerance { markUncertain(path) }
+    /// Keeps each new folder in which something stays.
+    private mutating func keepOccupiedFolders() {
+        let freed = plan.removals.union(plan.moves.values)
+        let occupied = now.unreadableFolders.union(now.entries.keys.filter { !freed.contains($0) }.map(\.folder))
+        for name in occupied.compactMap({ now.folders[$0] }) {
+            for step in name.chain(in: now.folders) { guard plan.removals.remove(step) != nil else { break } }
         }
     }
 
-    private mutating func markUncertain(_ path: MountPath) { plan.uncertainPaths.insert(path) }
+    private mutating func reportUntrackedChanges() {
+        if !history.isComplete && !history.coversMount { markUncertain(.top) }
+        plan.uncertainNames.formUnion(tree.foreignLosses)
+        // Unless all names are watched, the first changes in a new folder may have no record.
+        plan.conflicts.formUnion(tree.unrecordedLosses.filter { history.isWatched || tree.names[$0.folder] != nil })
+        let changedFolders = Set(tree.changes.filter { $1.authors.contains(.job) }.keys.map(\.folder))
+        for id in now.unreadableFolders {
+            guard let name = now.folders[id], let entry = now.entries[name] else { continue }
+            if attribution.isUsed(entry) || changedFolders.contains(id) { markUncertain(name) }
+        }
+    }
+
+    private mutating func markUncertain(_ name: EntryName) { plan.uncertainNames.insert(name) }
 }

@@ -81,9 +81,8 @@ final class SegmentReplicator {
         case .begin: mustFlush = true
         case .resumed: isFrozen = false
         case .worksIn(let folder): markBusy(folder)
-        case .writes(_, let version, let access) where access > .appends && !isFrozen:
-            overwritten.insert(version.id)
-            if let copy = deferred.removeValue(forKey: version.id) { replicate(copy) }
+        case .writes(_, let version, let access) where access > .appends && !isFrozen: markOverwritten(version.id)
+        case .truncated(let file): markOverwritten(file)
         default: break
         }
         pending += record.line
@@ -122,6 +121,11 @@ final class SegmentReplicator {
         guard !travels else { return }
         inputs[folder, default: []].append(file)
         lastInputs = lastInputs.suffix(Self.watchedInputs - 1) + [file]
+    }
+
+    private func markOverwritten(_ file: FileID) {
+        overwritten.insert(file)
+        if let copy = deferred.removeValue(forKey: file) { replicate(copy) }
     }
 
     private func markBusy(_ folder: MountPath) {

@@ -63,6 +63,7 @@ extension JournalRecord {
     var isPassive: Bool {
         switch self {
         case .begin, .origin, .seen, .resumed, .modified, .listed, .read, .input, .copied, .sampled, .end, .lost: true
+        case .watched, .missedChanges, .clock, .folder, .named(_, _, _, by: .other), .mode(_, _, by: .other): true
         default: false
         }
     }

@@ -52,6 +52,8 @@ package struct MountRollback: Sendable {
     private let incarnation: UInt32
     private var comparison: (history: FileHistory, scanResult: MountScan)?
     private var plan = RollbackPlan()
+    /// The paths that may have changed, if there is no journal to compare with.
+    private var unjournaledPaths: [MountPath] = []
 
     /// Plans the rollback without changing the mount; `members` are the gang's other jobs, which roll back too.
     package init(
@@ -68,30 +70,33 @@ package struct MountRollback: Sendable {
             var scanResult = try mount.tree.scan(for: history)
             scanResult.writtenByOtherJobs = otherWriters.writtenFiles(journaledIn: mount.sharedFolder)
             scanResult.writtenByMembers = OtherWriters.jobs(members).writtenFiles(journaledIn: mount.sharedFolder) ?? []
+            scanResult.isOnlyForJobs = mount.sharedFolder != nil
             comparison = (history, scanResult)
             plan = RollbackPlanner.plan(history, now: scanResult, hasOtherWriters: otherWriters != .jobs([]))
         } else if Self.mayHaveRun(since: point) {
-            plan.uncertainPaths = Set([.top] + mount.tree.filesModified(after: point.time.rawValue))
+            unjournaledPaths = Set([.top] + mount.tree.filesModified(after: point.time.rawValue)).sorted()
         }
     }
 
-    /// The changed files whose writer is unknown: it could be the job or another process.
+    /// The changes that concern the job, but whose author is somebody else or is unknown.
     ///
     /// Files that the job uses come first. A trailing slash means everything in that folder.
     package var uncertainPaths: [String] {
-        guard let (history, scanResult) = comparison else { return names(plan.uncertainPaths) }
-        let used = plan.uncertainPaths.filter { path in
-            [history.originalEntries[path], scanResult.entries[path]].contains {
+        guard let (history, scanResult) = comparison else {
+            return unjournaledPaths.map { mount.target + ($0 == .top ? "/" : $0.displayText) }
+        }
+        let used = plan.uncertainNames.filter { name in
+            [history.tree.entries[name], scanResult.entries[name]].contains {
                 $0.map { history.isUsedByJob($0.id) } ?? false
             }
         }
-        return names(used) + names(plan.uncertainPaths.subtracting(used))
+        return names(used) + names(plan.uncertainNames.subtracting(used))
     }
 
     /// The job's own changes that cannot be undone.
     package var conflicts: [String] { names(plan.conflicts) }
     /// The paths that ``apply()`` would restore.
-    package var changes: [String] { names(plan.paths) }
+    package var changes: [String] { names(plan.names) }
 
     /// Undoes the job's own changes.
     package func apply() throws -> RollbackResult {
@@ -113,7 +118,7 @@ package struct MountRollback: Sendable {
             changed: names(run.changed.subtracting(run.failed)),
             failed: names(run.failed),
             failure: run.failure,
-            pathsWithNewInode: names(plan.pathsWithNewInode.intersection(run.changed)),
+            pathsWithNewInode: names(plan.namesWithNewInode.intersection(run.changed)),
             backupOnNode: backup.isInMount ? nil : backup.displayPath,
             backupInMount: backup.isInMount ? backup.displayPath : nil
         )
@@ -121,21 +126,24 @@ package struct MountRollback: Sendable {
 
     private func backupSize(_ history: FileHistory, _ scanResult: MountScan) -> Int64 {
         let removed = plan.removals.map { scanResult.entries[$0]?.size ?? 0 }
-        let replaced = plan.contents.map { path, content in
-            let size = scanResult.entries[plan.moves[path] ?? path]?.size ?? 0
-            return content == .truncated ? size - (history.originalEntries[path]?.size ?? 0) : size
+        let replaced = plan.contents.map { name, content in
+            let size = scanResult.entries[plan.moves[name] ?? name]?.size ?? 0
+            return content == .truncated ? size - (history.tree.entries[name]?.size ?? 0) : size
         }
         // The sum saturates, because sparse files can have any size.
         return (removed + replaced).reduce(0) { $0 + min(max(0, $1), .max - $0) }
     }
 
-    private func names(_ paths: Set<MountPath>) -> [String] {
-        paths.sorted().map { path in
-            let entry = comparison?.scanResult.entries[path] ?? comparison?.history.originalEntries[path]
-            let isUnlisted = comparison?.scanResult.unlistedFolders?[path] != nil
-            let isFolder = entry.map { $0.kind == .folder } ?? (path == .top || isUnlisted)
-            return mount.target + path.displayText + (isFolder ? "/" : "")
-        }
+    /// The paths of names: as at the checkpoint where they existed then, and otherwise as they were scanned.
+    private func names(_ names: Set<EntryName>) -> [String] {
+        guard let (history, scanResult) = comparison else { return [] }
+        return names.map { name in
+            let original = name.path(in: history.tree.names)
+            let current = scanResult.path(of: name)
+            let path = (history.tree.entries[name] == nil ? current ?? original : original) ?? .top
+            let entry = scanResult.entries[name] ?? history.tree.entries[name]
+            return mount.target + path.displayText + (entry.map { $0.kind == .folder } ?? (path == .top) ? "/" : "")
+        }.sorted()
     }
 
     private static func history(in journal: JournalFolder, from point: ResumePoint) -> FileHistory? {

@@ -4,76 +4,89 @@ internal import LinuxSystem
 extension MountTree {
     private static let scanLimit = 500_000
     private static let searchLimit = 5000
-    private static let folderSearchLimit = (folders: 100_000, nanoseconds: Int64(10_000_000_000))
     private static let networkClockTolerance: Int64 = 2_000_000_000
 
-    /// Reads the current state of the paths in a history, including new subfolders of its listed folders.
+    /// Reads the current state of the names in a history, wherever their folders are now.
     func scan(for history: FileHistory) throws -> MountScan {
+        var (scanResult, misjudged) = try walk(history, existing: [])
+        if !misjudged.isEmpty { scanResult = try walk(history, existing: misjudged).scanResult }
         let isNetwork = isNetwork
-        var scanResult = MountScan(clockTolerance: isNetwork ? Self.networkClockTolerance : 0)
-        var queue = history.listedFolders.sorted()[...]
-        while let folder = queue.popFirst() {
-            do {
-                for (path, entry) in try list(folder, limit: Self.scanLimit - scanResult.entries.count) {
-                    scanResult.entries[path] = entry
-                    let isNew = history.originalEntries[path]?.kind != .folder && !history.listedFolders.contains(path)
-                    if entry.kind == .folder, isNew { queue.append(path) }
-                }
-            } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP].contains(error.code) {
-                continue
-            } catch let error as SystemError where [E2BIG, EACCES, EXDEV].contains(error.code) {
-                scanResult.unreadableFolders.insert(folder)
-            }
-        }
-        for path in history.absentAtCheckpoint.union(history.originalEntries.keys) where scanResult.entries[path] == nil
-        {
-            do { scanResult.entries[path] = try entry(path) } catch let error as SystemError where error.code == EACCES
-            {
-                scanResult.entries[path] = history.originalEntries[path]
-                scanResult.unreadableFolders.insert(path)
-            }
-        }
-        for (path, entry) in scanResult.entries
+        scanResult.clockTolerance = isNetwork ? Self.networkClockTolerance : 0
+        for (name, entry) in scanResult.entries
         where history.writes[entry.id] != nil || history.writtenBeforeCheckpoint[entry.id] != nil {
-            guard let file = try? open(path, id: entry.id) else { continue }
+            guard let path = scanResult.path(of: name), let file = try? open(path, id: entry.id) else { continue }
             if !isNetwork, file.hasWriter { scanResult.openForWriting.insert(entry.id) }
             if try Self.isDatabase(file, at: path) { scanResult.databases.insert(entry.id) }
-            guard let old = history.originalPaths[entry.id].flatMap({ history.originalEntries[$0] }),
-                old.size <= entry.size
-            else { continue }
-            if try history.tailHashes[old.version] == file.tailHash(before: old.size) {
+            guard let old = history.tree.original(entry.id)?.version, old.size <= entry.size else { continue }
+            if try history.tailHashes[old] == file.tailHash(before: old.size),
+                try history.tailHashes[old.head].map({ try $0 == file.tailHash(before: old.head.size) }) ?? true
+            {
                 scanResult.extendedFiles.insert(entry.id)
             }
-        }
-        // Skip the search if the journal is incomplete: any unlisted folder then causes the whole mount to be reported
-        // as possibly changed.
-        if history.hasRun, history.isComplete {
-            scanResult.unlistedFolders = try unlistedFolders(of: history, scanResult)
         }
         return scanResult
     }
 
-    /// The modification times of the folders that a history has not listed; nil if there are too many.
-    private func unlistedFolders(of history: FileHistory, _ scanResult: MountScan) throws -> [MountPath: Int64]? {
-        let limit = Self.folderSearchLimit
-        let deadline = MonotonicClock.nanoseconds() + limit.nanoseconds
-        var times: [MountPath: Int64] = [:]
-        var stack = scanResult.entries.map { (path: $0, entry: $1) }
-        while let (path, entry) = stack.popLast() {
-            guard entry.kind == .folder, times[path] == nil, !history.listedFolders.contains(path),
-                !history.wasAbsent(path)
-            else { continue }
-            guard times.count < limit.folders, MonotonicClock.nanoseconds() < deadline else { return nil }
-            times[path] = entry.version.modified
+    /// Visits the folders that a history knows, and the new ones that the job may have made.
+    ///
+    /// Some file systems report a different ID on each node. An unknown folder is therefore taken for the one that had
+    /// its name, unless that one is among the `existing`. `misjudged` has those that turned up elsewhere after all.
+    private func walk(
+        _ history: FileHistory,
+        existing: Set<FileID>
+    ) throws -> (scanResult: MountScan, misjudged: Set<FileID>) {
+        let tree = history.tree
+        let recordedNames = Dictionary(
+            grouping: tree.absentNames.union(tree.entries.keys).union(tree.changes.keys),
+            by: \.folder
+        )
+        var scanResult = MountScan()
+        var queue: ArraySlice<(path: MountPath, id: FileID, isListed: Bool)> = []
+        var aliased: Set<FileID> = []
+        var found: Set<FileID> = []
+        func add(_ real: FileEntry, as name: EntryName, at path: MountPath) {
+            var entry = real
+            guard entry.kind == .folder else { return scanResult.add(entry, as: name) }
+            found.insert(entry.id)
+            let predecessor = tree.entries[name].flatMap {
+                $0.kind == .folder && tree.changes[name] == nil ? $0.id : nil
+            }
+            if tree.names[entry.id] == nil, let id = tree.aliases[entry.id] ?? predecessor, !existing.contains(id) {
+                entry.version.id = id
+                aliased.insert(id)
+            }
+            let isFirst = scanResult.folders[entry.id] == nil
+            scanResult.add(entry, as: name)
+            let isNew = tree.names[entry.id] == nil && (tree.entries[name] != nil || tree.wasAbsent(name))
+            let mayBeOwn =
+                !history.isWatched || recordedNames[entry.id] != nil || tree.changes[name]?.result == entry.id
+            if isFirst { queue.append((path, entry.id, tree.listedFolders.contains(entry.id) || isNew && mayBeOwn)) }
+        }
+        if let top = try entry(.top) { add(top, as: .top, at: .top) }
+        while let (folder, id, isListed) = queue.popFirst() {
             do {
-                stack += try list(path, limit: limit.folders, skippingFiles: true)
-            } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP, EACCES, EXDEV].contains(error.code) {
+                if isListed {
+                    for (path, entry) in try list(folder, limit: Self.scanLimit - scanResult.entries.count) {
+                        add(entry, as: EntryName(folder: id, leaf: path.leaf), at: path)
+                    }
+                    continue
+                }
+            } catch let error as SystemError where [ENOENT, ENOTDIR, ELOOP].contains(error.code) {
                 continue
-            } catch let error as SystemError where [E2BIG, ENAMETOOLONG, ESTALE].contains(error.code) {
-                return nil
+            } catch let error as SystemError where [E2BIG, EACCES, EXDEV, ENAMETOOLONG].contains(error.code) {
+                scanResult.unreadableFolders.insert(id)
+            }
+            for name in recordedNames[id] ?? [] {
+                let path = folder.appending(name.leaf)
+                do {
+                    if let entry = try entry(path) { add(entry, as: name, at: path) }
+                } catch let error as SystemError where [EACCES, EXDEV, ENAMETOOLONG].contains(error.code) {
+                    if let old = tree.entries[name] { add(old, as: name, at: path) }
+                    scanResult.unreadableFolders.insert(id)
+                }
             }
         }
-        return times
+        return (scanResult, aliased.intersection(found))
     }
 
     /// Finds files modified after a time, with a bounded breadth-first search from the top of the mount.

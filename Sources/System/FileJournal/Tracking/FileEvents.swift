@@ -2,7 +2,7 @@ internal import CFanotify
 internal import Glibc
 internal import LinuxSystem
 
-/// A container's two fanotify groups: one for its own opens, and one for other processes' writes to its files.
+/// A container's fanotify groups for its own opens, its own truncations, and other processes' writes to its files.
 ///
 /// When this process ends, the kernel allows all pending and future open(2) calls.
 final class FileEvents {
@@ -11,6 +11,8 @@ final class FileEvents {
         ///
         /// The flags are nil if the opening thread has exited.
         case opening(flags: Int32?)
+        /// The job is reading, writing or truncating a file that was not exempted with ``passAccesses(to:)``.
+        case accessing(truncates: Bool)
         case closed
         case foreignWrite
         case foreignClose
@@ -20,17 +22,21 @@ final class FileEvents {
 
     private let jobGroup: OpenFile
     private let foreignGroup: OpenFile
+    private let accessGroup: OpenFile
+    private var holdsAccesses = false
     private let user: FileCredentials?
     private var buffer = [godwit_file_event](repeating: godwit_file_event(), count: Int(GODWIT_EVENT_BATCH))
 
-    /// Creates both groups, which requires root.
+    /// Creates the groups, which requires root.
     init(user: FileCredentials?) throws {
         self.user = user
-        jobGroup = try Self.makeGroup()
-        foreignGroup = try Self.makeGroup()
+        jobGroup = try Self.makeGroup(godwit_fanotify_create)
+        foreignGroup = try Self.makeGroup(godwit_fanotify_create)
+        // The kernel refuses to report accesses and the opens of folders in one group.
+        accessGroup = try Self.makeGroup(godwit_fanotify_create)
     }
 
-    var descriptors: [Int32] { [jobGroup.descriptor, foreignGroup.descriptor] }
+    var descriptors: [Int32] { [jobGroup.descriptor, foreignGroup.descriptor, accessGroup.descriptor] }
 
     /// Starts reporting file accesses through a container's mount.
     func watch(mount: OpenFile, reportsCloses: Bool) throws {
@@ -40,8 +46,19 @@ final class FileEvents {
                 "watch a mount",
                 godwit_fanotify_hold_opens(jobGroup.descriptor, mount.descriptor, reportsCloses)
             )
+            // Where this is refused, a truncation is reported only afterwards.
+            if godwit_fanotify_hold_accesses(accessGroup.descriptor, mount.descriptor) == 0 { holdsAccesses = true }
         }
     }
+
+    /// Lets the job read, write and truncate a file without waiting, until ``holdAccessesAgain()``.
+    func passAccesses(to file: OpenFile) {
+        guard holdsAccesses else { return }
+        // After a failure, the next access is reported and tries again.
+        _ = try? user.withCredentials { godwit_fanotify_pass_accesses(accessGroup.descriptor, file.descriptor) }
+    }
+
+    func holdAccessesAgain() { if holdsAccesses { godwit_fanotify_forget_files(accessGroup.descriptor) } }
 
     /// Starts or stops reporting writes to a file through this machine's other mounts; returns false on failure.
     @discardableResult
@@ -60,24 +77,25 @@ final class FileEvents {
         guard count > 0 else { return false }
         for raw in buffer[..<Int(count)] {
             handle(event(raw, of: group), raw.descriptor < 0 ? nil : OpenFile(owning: raw.descriptor))
-            if raw.is_open { godwit_fanotify_allow(group, raw.descriptor) }
+            if raw.is_waiting { godwit_fanotify_allow(group, raw.descriptor) }
         }
         return true
     }
 
     private func event(_ raw: godwit_file_event, of group: Int32) -> Event {
         if group == foreignGroup.descriptor { return raw.is_write ? .foreignWrite : .foreignClose }
-        guard raw.is_open else { return .closed }
+        guard raw.is_waiting else { return .closed }
         let flags = godwit_pending_open_flags(raw.thread)
+        if group == accessGroup.descriptor { return .accessing(truncates: flags == O_WRONLY | O_TRUNC) }
         return .opening(flags: flags < 0 ? nil : flags)
     }
 
-    /// Creates a fanotify group, raising the kernel's limit if necessary; the default of 128 serves only 64 containers.
-    private static func makeGroup() throws -> OpenFile {
-        var group = godwit_fanotify_create()
+    /// Creates a fanotify group, raising the kernel's limit if necessary; the default of 128 serves only 32 containers.
+    static func makeGroup(_ create: () -> Int32) throws -> OpenFile {
+        var group = create()
         if group < 0, errno == EMFILE, Int(try FileSystem.readLine(groupLimit.path)) ?? .max < groupLimit.wanted {
             try FileSystem.writeValue("\(groupLimit.wanted)", to: groupLimit.path)
-            group = godwit_fanotify_create()
+            group = create()
         }
         return OpenFile(owning: try checked("start fanotify", group))
     }

@@ -6,69 +6,69 @@ internal import LinuxSystem
 final class SegmentRecorder {
     private enum Limit {
         static let paths = 250_000
-        /// The maximum number of entries in one listed folder, not counting the job's own files.
-        static let folder = 5000
-        /// The maximum number of entries in all listings together.
-        static let listings = 100_000
         /// Folders in which the job only reads are listed until this many entries are recorded.
         static let inputListings = 20_000
-        /// The number of entries that a checkpoint lists outside the job's working folders.
-        static let scan = 1000
         /// The number of the job's closed files whose content a checkpoint protects against deletion.
         static let protectedFiles = 256
         /// An empty file younger than this many nanoseconds is assumed to have been created by the current open.
         static let creationAge: Int64 = 10_000_000_000
     }
 
+    /// Where a mount's events come from.
+    struct Sources {
+        var files: FileEvents?
+        var names: NameEvents?
+        /// The number of descriptors that the files of listed folders may take.
+        var descriptorBudget = 0
+    }
+
+    /// `O_TMPFILE`, which Glibc's module hides.
+    private static let unnamedFile: Int32 = 0o20_000_000
+
     let writer: SegmentWriter
+    let listings: FolderListings
+    private(set) var names: NameRecorder?
     private(set) var jobFiles: JobFiles
-    /// Folders that were too large to list.
-    private var oversizedFolders: Set<MountPath>
     private let tree: MountTree
     private let events: FileEvents?
-    private var content: SavedContent
+    private let content: SavedContent
     private var sessions: WriteSessions?
-    private var seenEntries: [MountPath: FileEntry] = [:]
-    private var firstVersions: [FileID: FileVersion] = [:]
-    private var subfolders: [MountPath: [MountPath]] = [:]
-    private var workFolders: Set<MountPath> = []
+    private var workFolders: Set<FileID> = []
     private var readFiles: Set<FileID> = []
     private var createdFiles: Set<FileID> = []
     private var writes: [FileID: WriteAccess] = [:]
     private var appendedFiles: Set<FileID> = []
+    private var truncatedFiles: Set<FileID> = []
     private var writtenByOthers: Set<FileID> = []
     private var openedByOtherWriters: Set<FileID> = []
     private var hasGap = false
-    private var hasRun = false
 
     /// Creates a recorder.
     ///
-    /// Without `events`, it records only the state at the checkpoint.
-    init(_ writer: SegmentWriter, tree: MountTree, events: FileEvents?, jobFiles: JobFiles, after: SegmentRecorder?) {
+    /// Without sources of events, it records only the state at the checkpoint.
+    init(_ writer: SegmentWriter, tree: MountTree, sources: Sources, jobFiles: JobFiles, after: SegmentRecorder?) {
         self.writer = writer
         self.tree = tree
-        self.events = events
         self.jobFiles = jobFiles
-        oversizedFolders = after?.oversizedFolders ?? []
-        sessions = tree.isNetwork ? WriteSessions() : nil
-        content = SavedContent(writer, holdsFiles: sessions == nil)
+        events = sources.files
+        let isNetwork = tree.isNetwork
+        sessions = isNetwork ? WriteSessions() : nil
+        content = SavedContent(writer, tree: tree, holdsFiles: !isNetwork, listedFileLimit: sources.descriptorBudget)
+        listings = FolderListings(writer, tree: tree, content: content, events: sources.names, after: after?.listings)
+        names = sources.names.map { NameRecorder($0, for: self) }
     }
 
     // MARK: The baseline
 
     /// Records the state of the mount while the job is frozen, and returns the files to flush.
     func recordBaseline(_ open: [(path: MountPath, use: UsedFile.Use)]) -> [OpenFile] {
-        observe(.top)
-        let folders = jobFiles.recentFolders.filter { observe($0)?.kind == .folder }
-        for folder in folders { addWorkFolder(folder, isNew: false) }
-        for (path, use) in open where use == .workingDirectory && observe(path) != nil { addWorkFolder(path) }
-        scan()
-        for entry in seenEntries.values where jobFiles.inputs.contains(entry.id) { add(.input(entry.id)) }
+        let folders = listFolders(open.filter { $0.use == .workingDirectory }.map(\.path))
+        for entry in listings.entries.values where jobFiles.inputs.contains(entry.id) { add(.input(entry.id)) }
         let own = recordOwnFiles()
-        jobFiles.prune(keeping: Set(own.map(\.entry.id)), folders: jobFiles.recentFolders.filter(workFolders.contains))
+        jobFiles.prune(keeping: Set(own.map(\.entry.id)), folders: folders)
         var files: [MountPath: OpenFile] = [:]
         for (path, use) in open {
-            guard let entry = observe(path) else { continue }
+            guard let entry = listings.observe(path) else { continue }
             if entry.kind == .folder {
                 list(path)
             } else if entry.kind == .file {
@@ -79,6 +79,7 @@ final class SegmentRecorder {
                 add(.open(entry.id))
                 let access = Self.access(use, to: entry)
                 record(file, entry, at: path, access: access)
+                if case .descriptor(let flags, _) = use { recordAppending(entry, at: path, flags: flags) }
                 guard access != nil else { continue }
                 files[path] = file
                 if sessions != nil { add(.unwatched(entry.id)) }
@@ -87,17 +88,19 @@ final class SegmentRecorder {
         for (path, entry) in own.prefix(Limit.protectedFiles) where files[path] == nil {
             guard let file = try? tree.open(path, id: entry.id) else { continue }
             content.protect(file, as: entry.version, mayCopy: content.allowsCheckpointCopies)
-            recordTailHash(file, entry.version)
+            content.sample(file, as: entry.version)
             // On NFS, the file was already flushed when the job closed it.
             if sessions == nil { files[path] = file }
         }
         add(.resumed)
+        listings.hasRun = true
         return Array(files.values)
     }
 
-    /// Watches the job's recently written files again after a restore or migration; earlier segments already describe
-    /// the mount.
+    /// Watches the job's folders and recently written files again after a restore or migration.
     func resumeWatches() {
+        _ = listFolders([])
+        listings.hasRun = true
         for (id, own) in jobFiles.files where own.ownership.contains(.active) {
             if (try? tree.open(own.path, id: id)).map({ events?.setWatched($0, true) }) != true { add(.unwatched(id)) }
         }
@@ -111,29 +114,25 @@ final class SegmentRecorder {
         }
     }
 
-    /// Lists folders breadth first, from the job's folders and then from the top, so that a small mount is fully known.
-    private func scan() {
-        var queue = workFolders.sorted()[...]
-        var rest: [MountPath] = seenEntries[.top]?.kind == .folder ? [.top] : []
-        var visited: Set<MountPath> = []
-        var remainingEntries = Limit.scan
-        while remainingEntries > 0, let folder = queue.popFirst() ?? rest.popLast() {
-            guard visited.insert(folder).inserted else { continue }
-            let count = seenEntries.count
-            list(folder, limit: remainingEntries)
-            // Charge a folder that was too large to list against the budget too.
-            remainingEntries -= subfolders[folder] == nil ? Limit.scan / 4 : max(1, seenEntries.count - count)
-            queue += subfolders[folder] ?? []
-        }
+    /// Lists the folders that the job works in and some more, and returns the former, most recently used first.
+    private func listFolders(_ workingDirectories: [MountPath]) -> [MountPath] {
+        listings.observe(.top)
+        for folder in jobFiles.recentFolders { addWorkFolder(folder, isNew: false) }
+        for folder in workingDirectories { addWorkFolder(folder) }
+        let folders = jobFiles.recentFolders.filter { listings.folderID($0) != nil }
+        listings.scan(from: folders.sorted())
+        return folders
     }
 
     /// Records the job's files that still exist, and returns them, most recently written first.
     private func recordOwnFiles() -> [(path: MountPath, entry: FileEntry)] {
-        let paths = Dictionary(seenEntries.map { ($1.id, $0) }) { first, _ in first }
+        let paths = Dictionary(listings.entries.map { ($1.id, $0) }) { first, _ in first }
         return jobFiles.recentFiles.compactMap { id, own in
             let path = paths[id] ?? own.path
-            let isListed = path.parent.map { subfolders[$0] != nil } ?? false
-            guard let entry = isListed ? seenEntries[path] : observe(path), entry.id == id else { return nil }
+            let isListed = path.parent.flatMap(listings.folderID).map(listings.isListed) ?? false
+            guard let entry = isListed ? listings.entries[path] : listings.observe(path), entry.id == id else {
+                return nil
+            }
             add(.owned(path, id, own.ownership))
             return (path, entry)
         }
@@ -141,26 +140,52 @@ final class SegmentRecorder {
 
     // MARK: Events
 
-    /// Handles an open(2) in which the job is blocked.
+    /// Handles an open(2) or truncate(2) in which the job is blocked.
     ///
-    /// The call may have created the file, but has not truncated it yet.
-    func handleOpen(_ file: OpenFile, at path: MountPath, flags: Int32?) {
-        hasRun = true
-        guard seenEntries.count + createdFiles.count < Limit.paths, let entry = metadata(file) else {
-            return recordGap()
+    /// The call may have created the file, but has not truncated it yet. Returns whether the file is so large that it
+    /// has no copy.
+    func handleOpen(_ file: OpenFile, at path: MountPath, flags: Int32?) -> Bool {
+        guard listings.firstVersions.count + createdFiles.count < Limit.paths, let entry = metadata(file) else {
+            recordGap()
+            return false
         }
-        guard entry.kind == .file else { return list(path) }
+        guard entry.kind == .file else {
+            list(path)
+            return false
+        }
         // Without flags, the job was killed during this open, so assume that it may have created the file.
         let flags = flags ?? O_RDONLY | O_CREAT
-        if flags & O_CREAT != 0, isNew(entry), createdFiles.insert(entry.id).inserted { add(.created(path, entry.id)) }
+        let mayCreate = flags & (O_CREAT | Self.unnamedFile) != 0 && !createdFiles.contains(entry.id) && isNew(entry)
+        if mayCreate, listings.name(of: path).map({ names?.isForeign($0) }) != true {
+            createdFiles.insert(entry.id)
+            add(.created(path, entry.id))
+        }
         let isCreated = createdFiles.contains(entry.id)
-        if !isCreated { recordEntry(entry, at: path) }
+        if !isCreated { listings.record(entry, at: path) }
         let access = WriteAccess(flags: flags)
         record(file, entry, at: path, access: access ?? (isCreated && writes[entry.id] == nil ? .extends : nil))
+        recordAppending(entry, at: path, flags: flags)
         if access != nil, sessions?.open(entry.version, at: MonotonicClock.nanoseconds()) == true {
             recordForeignWrite(to: entry.id)
         }
+        return !isCreated && content.lacksCopy(of: entry.version)
     }
+
+    /// Handles a truncation, or a write through another mount than the container's.
+    func handleUnreportedWrite(to id: FileID, by author: Author) {
+        guard author != .other else { return recordForeignWrite(to: id) }
+        // The job's open has announced it.
+        if createdFiles.contains(id) || writes[id] ?? .appends >= .rewrites { return }
+        content.noteTruncation(of: id)
+        if truncatedFiles.count >= Limit.paths { return recordGap() }
+        if author == .unknown { recordForeignWrite(to: id) }
+        if author == .job, truncatedFiles.insert(id).inserted { add(.truncated(id)) }
+    }
+
+    func handleLinkCountChange(of id: FileID, by author: Author) { content.handleLinkCountChange(of: id, by: author) }
+
+    func hasCreated(_ id: FileID) -> Bool { createdFiles.contains(id) }
+    func worksIn(_ folder: FileID) -> Bool { workFolders.contains(folder) }
 
     func handleClose(_ file: OpenFile) {
         guard let entry = metadata(file) else { return }
@@ -179,11 +204,15 @@ final class SegmentRecorder {
 
     func recordGap() { if !exchange(&hasGap, with: true) { add(.gap) } }
 
-    func saveDeletedFiles() { content.saveDeletedFiles() }
+    /// Does the work that no event asks for.
+    func tick() {
+        content.saveDeletedFiles()
+        names?.settle()
+    }
 
     /// Saves deleted files and writes the summary records, without ending the segment.
     func summarize() {
-        content.saveDeletedFiles()
+        tick()
         for record in sessions?.summary ?? [] { add(record) }
         writer.flush()
     }
@@ -195,12 +224,14 @@ final class SegmentRecorder {
     }
 
     /// Reads a file's metadata; switching to the job's credentials is slow, so only network mounts do it.
-    private func metadata(_ file: OpenFile) -> FileEntry? {
-        try? sessions == nil ? file.entry() : tree.asUser { try file.entry() }
+    func metadata(_ file: OpenFile, _ name: [UInt8] = []) -> FileEntry? {
+        try? sessions == nil ? file.entry(name) : tree.asUser { try file.entry(name) }
     }
 
     private func isNew(_ entry: FileEntry) -> Bool {
-        guard entry.size == 0, jobFiles.files[entry.id] == nil, firstVersions[entry.id] == nil else { return false }
+        guard entry.size == 0, jobFiles.files[entry.id] == nil else { return false }
+        if names?.lastMade == entry.id { return true }
+        guard !listings.knows(entry.id) else { return false }
         return (entry.birthTime == 0 ? entry.version.modified : entry.birthTime) > WallClock.now().rawValue
             - Limit.creationAge
     }
@@ -212,72 +243,49 @@ final class SegmentRecorder {
             guard earlier == nil, readFiles.insert(id).inserted else { return }
             add(.read(id))
             // Jobs often write results beside their inputs, so list the folder before the first result appears.
-            if let folder = path.parent, seenEntries.count < Limit.inputListings { list(folder) }
+            if let folder = path.parent, listings.firstVersions.count < Limit.inputListings { list(folder) }
             if tree.mayRead(entry, at: path) { content.protect(file, as: entry.version) }
             return
         }
         if earlier == nil, events?.setWatched(file, true) != true { add(.unwatched(id)) }
-        guard earlier != access else { return }
-        if let earlier, earlier > access {
-            // Still record a first append, which matters if others append to the file too.
-            if access == .appends, appendedFiles.insert(id).inserted { add(.writes(path, entry.version, access)) }
-            return
-        }
+        if let earlier, earlier >= access { return }
         writes[id] = access
         add(.writes(path, entry.version, access))
         if let folder = path.parent { addWorkFolder(folder) }
+        guard !createdFiles.contains(id), tree.mayRead(entry, at: path) else { return }
         // A file that has only grown still begins with its first version.
-        guard !createdFiles.contains(id), earlier ?? .appends <= .extends, tree.mayRead(entry, at: path) else { return }
-        let version = earlier == nil ? entry.version : firstVersions[id] ?? entry.version
-        if access <= .extends { content.protect(file, as: version) } else { content.save(file, as: version) }
-        if access <= .probablyExtends { recordTailHash(file, version) }
+        guard earlier == nil else {
+            if access > .extends, let first = listings.firstVersions[id] { content.saveIfIntact(file, as: first) }
+            return
+        }
+        if access <= .extends {
+            content.protectAppended(file, as: entry.version)
+        } else {
+            content.save(file, as: entry.version)
+        }
+        if access <= .probablyExtends { content.sample(file, as: entry.version) }
     }
 
-    private func recordTailHash(_ file: OpenFile, _ version: FileVersion) {
-        if let hash = try? file.tailHash(before: version.size) { add(.sampled(version, hash: hash)) }
+    /// Records a first append to a file that is also written otherwise, which matters if others append to it too.
+    private func recordAppending(_ entry: FileEntry, at path: MountPath, flags: Int32) {
+        guard flags & (O_APPEND | O_TRUNC) == O_APPEND, flags & O_ACCMODE != O_RDONLY else { return }
+        if appendedFiles.insert(entry.id).inserted, writes[entry.id] != .appends {
+            add(.writes(path, entry.version, .appends))
+        }
     }
 
     // MARK: Listings
 
-    /// Marks a working folder and lists it with its ancestors, because renames and deletions cause no events.
-    private func addWorkFolder(_ folder: MountPath, isNew: Bool = true) {
+    /// Marks a working folder and lists it with its ancestors, because renames and deletions are reported only later.
+    func addWorkFolder(_ folder: MountPath, isNew: Bool = true) {
+        guard let id = listings.folderID(folder) else { return }
         if isNew { jobFiles.update(from: .worksIn(folder)) }
-        guard workFolders.insert(folder).inserted else { return }
+        guard workFolders.insert(id).inserted else { return }
         writer.add(.worksIn(folder))
         for path in folder.ancestors.reversed() + [folder] { list(path) }
     }
 
-    private func list(_ folder: MountPath, limit: Int? = nil) {
-        guard subfolders[folder] == nil, !oversizedFolders.contains(folder), seenEntries.count < Limit.listings else {
-            return
-        }
-        observe(folder)
-        guard let entries = try? tree.list(folder, limit: limit ?? Limit.folder + jobFiles.files.count) else {
-            if limit == nil, seenEntries[folder] != nil, oversizedFolders.count < Limit.folder {
-                oversizedFolders.insert(folder)
-            }
-            return
-        }
-        for (path, entry) in entries { recordEntry(entry, at: path, isListing: true) }
-        subfolders[folder] = entries.filter { $0.entry.kind == .folder }.map(\.path)
-        add(.modified(folder, time: (try? tree.entry(folder))?.version.modified ?? .max))
-        add(.listed(folder))
-    }
-
-    @discardableResult
-    private func observe(_ path: MountPath) -> FileEntry? {
-        if seenEntries[path] == nil, let entry = try? tree.entry(path) { recordEntry(entry, at: path) }
-        return seenEntries[path]
-    }
-
-    private func recordEntry(_ entry: FileEntry, at path: MountPath, isListing: Bool = false) {
-        // Skip entries that are newer than the segment: a new folder, or a file whose open is still queued.
-        if hasRun, entry.birthTime > writer.startTime, entry.kind != .file || isListing && entry.size == 0 { return }
-        if firstVersions[entry.id] == nil { firstVersions[entry.id] = entry.version }
-        guard seenEntries[path] == nil else { return }
-        seenEntries[path] = entry
-        writer.add(.seen(path, entry))
-    }
+    private func list(_ folder: MountPath) { listings.list(folder, ownFiles: jobFiles.files.count) }
 
     private func add(_ record: JournalRecord) {
         jobFiles.update(from: record)

@@ -16,12 +16,20 @@ package final class TrackerProcess {
     /// The number of reads that drain the kernel's queue of 16,384 events.
     private static let batchesInQueue = 256
 
+    /// How long events of names collect while the job is quiet, so that a busy file system wakes this process less often.
+    ///
+    /// An active job's events are read at once, because those that are unread when the node is lost leave a doubt.
+    private static let batchMilliseconds: Int32 = 5
+    /// The descriptors that are kept for events and journals, and the most that one mount's listings may take.
+    private static let descriptors = (reserved: 2048, forListings: 20_000)
+
     private struct Mount {
         let settings: TrackerSettings.Mount
         let tree: MountTree
         /// The mount's path in the container, with symbolic links resolved.
         var prefix: [UInt8]
         var isWatched = false
+        var names: NameEvents?
         var inherited = JobFiles()
         var recorder: SegmentRecorder?
     }
@@ -29,6 +37,7 @@ package final class TrackerProcess {
     private let channel: TrackerChannel
     private let settings: TrackerSettings
     private let events: FileEvents?
+    private let processes = JobProcesses()
     private let flusher = BackgroundFlusher()
     private var mounts: [Mount] = []
     /// A pidfd of the container's first process.
@@ -73,19 +82,40 @@ package final class TrackerProcess {
 
     private var recorders: [SegmentRecorder] { mounts.compactMap(\.recorder) }
 
+    private var descriptorBudget: Int {
+        let spare = sysconf(Int32(_SC_OPEN_MAX)) - Self.descriptors.reserved
+        return min(Self.descriptors.forListings, spare / max(1, mounts.count) - 256)
+    }
+
     private func run() {
         var lastTick = MonotonicClock.nanoseconds()
+        var hasBatched = true
         while true {
-            let descriptors = [TrackerChannel.descriptor, container?.descriptor ?? -1] + (events?.descriptors ?? [])
+            let waiting = events?.descriptors ?? []
+            // Without reports of new processes, an event must be read while its process is still there.
+            let isBatching = !hasBatched && processes.descriptor != nil && !processes.isJobActive
+            let reports = isBatching ? [] : mounts.compactMap(\.names?.descriptor) + [processes.descriptor ?? -1]
+            let descriptors = [TrackerChannel.descriptor, container?.descriptor ?? -1] + waiting + reports
             var pollDescriptors = descriptors.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
-            _ = unsafe poll(&pollDescriptors, nfds_t(pollDescriptors.count), Self.tickMilliseconds)
-            for wait in pollDescriptors[2...] where wait.revents != 0 { events?.read(from: wait.fd, handle) }
+            let timeout = isBatching ? Self.batchMilliseconds : Self.tickMilliseconds
+            let readyCount = unsafe poll(&pollDescriptors, nfds_t(pollDescriptors.count), timeout)
+            for wait in pollDescriptors[2...].prefix(waiting.count) where wait.revents != 0 {
+                events?.read(from: wait.fd, handle)
+            }
+            if readyCount == 0 { hasBatched = true }
+            if pollDescriptors.suffix(reports.count).contains(where: { $0.revents != 0 }) {
+                processes.update()
+                drainNames()
+                hasBatched = false
+            }
             if pollDescriptors[1].revents != 0 { break }
             if pollDescriptors[0].revents != 0 { channel.serveRequest(execute) }
             guard MonotonicClock.nanoseconds() - lastTick > Int64(Self.tickMilliseconds) * 1_000_000 else { continue }
             lastTick = MonotonicClock.nanoseconds()
             guard channel.exists else { return }
-            for recorder in recorders { recorder.saveDeletedFiles() }
+            hasBatched = true
+            processes.prune(drain: drainNames)
+            for recorder in recorders { recorder.tick() }
             for mount in mounts { mount.recorder?.writer.replicator?.findDeletedInputs(in: mount.tree) }
             if flusher.isIdle { flusher.flush(recorders.flatMap { $0.writer.takeDirtyFiles() }) }
         }
@@ -97,9 +127,10 @@ package final class TrackerProcess {
         defer { for mount in mounts { mount.recorder?.writer.flush() } }
         guard let file else { return recordGap() }
         switch event {
-        case .opening(let flags):
-            guard let (index, path) = file.path.flatMap(locate) else { return recordGap() }
-            mounts[index].recorder?.handleOpen(file, at: path, flags: flags)
+        case .opening(let flags): if !handleOpen(file, flags: flags) { events?.passAccesses(to: file) }
+        case .accessing(let truncates):
+            if truncates { _ = handleOpen(file, flags: O_WRONLY | O_TRUNC) }
+            events?.passAccesses(to: file)
         case .closed:
             if let (index, _) = file.path.flatMap(locate) { mounts[index].recorder?.handleClose(file) }
         case .foreignWrite:
@@ -112,10 +143,27 @@ package final class TrackerProcess {
         }
     }
 
+    /// Returns whether the job's first access to the file should wait too, because it could truncate a large file.
+    private func handleOpen(_ file: OpenFile, flags: Int32?) -> Bool {
+        processes.noteActivity()
+        // The journal must have the earlier renames before it has this path.
+        for mount in mounts { _ = mount.recorder?.names?.drain(processes) }
+        guard let (index, path) = file.path.flatMap(locate) else {
+            recordGap()
+            return false
+        }
+        return mounts[index].recorder?.handleOpen(file, at: path, flags: flags) ?? false
+    }
+
+    private func drainNames() {
+        for recorder in recorders where recorder.names?.drain(processes) == true { recorder.writer.flush() }
+    }
+
     private func recordGap() { for recorder in recorders { recorder.recordGap() } }
 
     private func drainEvents() {
         guard let events else { return }
+        drainNames()
         for group in events.descriptors {
             for _ in 0..<Self.batchesInQueue { guard events.read(from: group, handle) else { break } }
         }
@@ -152,6 +200,7 @@ package final class TrackerProcess {
 
     private func attach(to process: Int32) throws {
         container = OpenFile(owning: try checked("watch the container", godwit_pidfd_open(process)))
+        processes.attach(to: process)
         for index in mounts.indices {
             mounts[index].isWatched = (try? watch(index, in: process)) ?? false
             if settings.attempt != nil { try mounts[index].settings.journal.clear() }
@@ -177,6 +226,11 @@ package final class TrackerProcess {
         }
         mounts[index].prefix = path
         try events?.watch(mount: containerMount, reportsCloses: mount.tree.isNetwork)
+        // Of two mounts of the same folder, the first one journals its names.
+        let tops = mounts.map { mount in try? mount.tree.asUser { try mount.tree.top.entry().id } }
+        let otherTops = Set(tops.indices.filter { $0 < index || tops[$0] != tops[index] }.compactMap { tops[$0] })
+        // Without them, changes of names have an unknown author.
+        mounts[index].names = try? NameEvents(mount.tree, containerMount: containerMount, otherTops: otherTops)
         // The fanotify mark does not cover submounts.
         let lines = try FileSystem.read("/proc/\(process)/mountinfo", limit: 64 << 20)
         let hasSubmounts = try MountEntry.parse(lines.span).contains {
@@ -187,6 +241,7 @@ package final class TrackerProcess {
 
     private func checkpoint(_ segment: SegmentID, _ processes: [Int32]) throws {
         let files = Set(try processes.flatMap(usedFiles))
+        events?.holdAccessesAgain()
         for index in mounts.indices {
             let recorder = try begin(segment, index)
             // Flush the job's files, so that a power loss cannot drop data that the checkpoint assumes is written.
@@ -215,7 +270,7 @@ package final class TrackerProcess {
         let recorder = SegmentRecorder(
             writer,
             tree: mount.tree,
-            events: events,
+            sources: SegmentRecorder.Sources(files: events, names: mount.names, descriptorBudget: descriptorBudget),
             jobFiles: jobFiles,
             after: mount.recorder
         )

@@ -49,7 +49,8 @@ extension WriteAccess {
         } else if flags & O_ACCMODE == O_RDONLY {
             return nil
         } else if flags & O_APPEND != 0 {
-            self = .appends
+            // A program that can read the file may also truncate it and write it anew.
+            self = flags & O_ACCMODE == O_WRONLY ? .appends : .probablyExtends
         } else if isAtEnd {
             self = flags & O_ACCMODE == O_WRONLY ? .extends : .probablyExtends
         } else {
