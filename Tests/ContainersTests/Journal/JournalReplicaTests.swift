@@ -60,6 +60,50 @@ import Testing
         #expect(!replica.read(.start(of: 1), for: own).isLost)
     }
 
+    @Test(
+        "the input that xz has open comes back with its inode, and has one name at other times",
+        arguments: [false, true]
+    )
+    func linkedInput(losesNode: Bool) async throws {
+        let job = try await TrackedShell(survives: true, prepared: "seq 99 >input")
+        let inode = try await job.outside("stat -c %i input")
+        try await job.run("exec 3<input; echo; exec -a xz bash")
+        try await job.run(":")
+        try await job.checkpoint()
+        for _ in 1...2 {
+            try await job.run("rm input")
+            try await job.crash(losingNode: losesNode)
+            #expect(try job.compare().apply().pathsWithNewInode == [])
+            #expect(try await job.outside("stat -c %i input") == inode)
+            try await job.start()
+        }
+        try await job.crash()
+        #expect(try await job.outside("stat -c %h input") == "1\n")
+    }
+
+    @Test(
+        "only an xz that deletes its input gets a link",
+        arguments: [
+            ("xz -T1 a", true), ("/bin/unxz -- -k", true), ("xz -9k a", false), ("xz --stdout a", false),
+            ("gzip a", false),
+        ]
+    )
+    func linkedPrograms(command: String, isLinked: Bool) {
+        #expect(InputLinks.deletesInput(command: command.split(separator: " ").map(String.init)) == isLinked)
+    }
+
+    @Test("the replicas of other jobs say which files they write", arguments: ["idle", "job", "untracked"])
+    func neighbours(neighbour: String) async throws {
+        let job = try await TrackedShell(survives: true)
+        try await job.outside("cd ../.godwit-journals-0; cp -a job.* idle.0")
+        try await job.run("echo 1 >>log")
+        try await job.checkpoint()
+        try await job.run("echo 2 >>log")
+        try await loseNode(of: job)
+        let uncertainPaths = job.relative(try job.compare(otherWriters: .jobs([neighbour])).uncertainPaths)
+        #expect(uncertainPaths == (neighbour == "idle" ? [] : ["log"]))
+    }
+
     @Test("content that the job only reads elsewhere is not replicated")
     func sparesInputs() async throws {
         let job = try await TrackedShell(survives: true, prepared: "mkdir lib; seq 9999 >lib/module")

@@ -18,6 +18,8 @@ struct FileHistory: Sendable {
     private(set) var usedFiles: Set<FileID> = []
     /// The files that were open at the checkpoint.
     private(set) var openAtCheckpoint: Set<FileID> = []
+    /// Those of them that must keep their inode, with their paths.
+    private(set) var linkedAtCheckpoint: [FileID: MountPath] = [:]
     /// The files that the job read before the checkpoint.
     private(set) var inputs: Set<FileID> = []
     /// The files that the job has created, with the paths that it gave them.
@@ -89,6 +91,7 @@ struct FileHistory: Sendable {
                 case .owned(let path, let id, let ownership) where startsFromScratch && ownership.contains(.created):
                     if createdFiles[id] == nil { add(.created(path, id), of: segment) }
                     if ownership.contains(.shared) { writtenByOthers.insert(id) }
+                case .linked(let path, let id) where index == 0: linkedAtCheckpoint[id] = path
                 case .open(let id) where index == 0: openAtCheckpoint.insert(id)
                 default: add(record, of: segment)
                 }
@@ -137,7 +140,7 @@ struct FileHistory: Sendable {
         case .closed(let id, let size): closedSizes[id] = size
         // Nobody has watched for other writers since.
         case .lost: unwatchedFiles.formUnion(writes.keys)
-        case .begin, .origin, .resumed, .modified, .open, .watched, .missedChanges, .clock, .gap, .end: break
+        case .begin, .origin, .resumed, .modified, .open, .linked, .watched, .missedChanges, .clock, .gap, .end: break
         }
     }
 

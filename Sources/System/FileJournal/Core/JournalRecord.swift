@@ -25,6 +25,8 @@ enum JournalRecord: Equatable, Sendable {
     case input(FileID)
     /// The job had the file open at the checkpoint.
     case open(FileID)
+    /// A program that had the file open at the checkpoint will delete it only if it keeps its inode.
+    case linked(MountPath, FileID)
     case created(MountPath, FileID)
     /// The job opened the file for writing, when it had this version.
     case writes(MountPath, FileVersion, WriteAccess)
@@ -79,6 +81,7 @@ enum JournalRecord: Equatable, Sendable {
         case .read(let id): "read \(id)\n"
         case .open(let id): "open \(id)\n"
         case .input(let id): "input \(id)\n"
+        case .linked(let path, let id): "linked \(path.text) \(id)\n"
         case .created(let path, let id): "created \(path.text) \(id)\n"
         case .writes(let path, let version, let access): "writes \(path.text) \(version.fields) \(access.rawValue)\n"
         case .copied(let version, let offset): "copied \(version.fields) \(offset)\n"
@@ -137,6 +140,7 @@ private struct Fields {
         case "read": try .read(number())
         case "open": try .open(number())
         case "input": try .input(number())
+        case "linked": try .linked(path(), number())
         case "created": try .created(path(), number())
         case "writes": try .writes(path(), version(), Self.require(WriteAccess(rawValue: number())))
         case "copied": try .copied(version(), offset: size())

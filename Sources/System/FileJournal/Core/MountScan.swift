@@ -9,6 +9,8 @@ struct MountScan: Sendable {
     var extendedFiles: Set<FileID> = []
     /// Files that a process of this machine has open for writing.
     var openForWriting: Set<FileID> = []
+    /// Files that the journal has a hard link to, so that they can come back with their inode.
+    var linkedFiles: Set<FileVersion> = []
     /// SQLite databases and their journals, which support concurrent writers.
     var databases: Set<FileID> = []
     /// The files that other jobs have written; nil unless the journals of all of them could be read.

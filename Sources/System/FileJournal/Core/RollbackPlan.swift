@@ -4,7 +4,7 @@ struct RollbackPlan: Equatable, Sendable {
     enum Content: Equatable, Sendable {
         case truncated
         case rewritten(FileHistory.Copy)
-        /// An empty file needs no copy.
+        /// An empty file needs no copy, nor does one with a link in the journal.
         case recreated(FileHistory.Copy?)
     }
 
@@ -31,7 +31,7 @@ struct RollbackPlan: Equatable, Sendable {
     var uncertainNames: Set<EntryName> = []
     /// The job's own changes that cannot be undone.
     var conflicts: Set<EntryName> = []
-    /// Open files that are recreated with a new inode number, which programs such as xz notice.
+    /// Open files that are recreated with a new inode number, which a program may notice.
     var namesWithNewInode: Set<EntryName> = []
     /// Files for which planning detected a writer outside the job.
     var sharedFiles: Set<FileID> = []

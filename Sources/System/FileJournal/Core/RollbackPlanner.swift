@@ -83,7 +83,11 @@ struct RollbackPlanner {
         // Somebody else has renamed or written it too.
         if arrivals[old.id]?.isEmpty == false || history.writtenByOthers.contains(old.id) { return markUncertain(name) }
         let copy = history.copies[old.version]
-        if old.kind == .file, copy != nil || old.size == 0 {
+        if now.linkedFiles.contains(old.version) {
+            plan.contents[name] = .recreated(copy)
+        } else if history.linkedAtCheckpoint[old.id] != nil {
+            plan.conflicts.insert(name)
+        } else if old.kind == .file, copy != nil || old.size == 0 {
             plan.contents[name] = .recreated(copy)
             if history.openAtCheckpoint.contains(old.id), !name.leaf.isDatabaseJournal {
                 plan.namesWithNewInode.insert(name)

@@ -44,6 +44,7 @@ package struct JournalFolder: Sendable, Codable {
 
     func clear() throws {
         for id in ids { try remove(id) }
+        InputLinks(of: self)?.remove()
         if let replica { replica.remove(files: replica.ids.flatMap(\.fileNames)) }
     }
 
@@ -58,6 +59,7 @@ package struct JournalFolder: Sendable, Codable {
     package func prune(before oldest: SegmentID) throws {
         let origin = origin?.id
         for id in ids where id < oldest && id != origin { try remove(id) }
+        InputLinks(of: self)?.remove(before: oldest)
         guard let replica else { return }
         // After a migration, this node may not know the initial start.
         replica.remove(files: replica.ids.dropFirst().filter { $0 < oldest }.flatMap(\.fileNames))

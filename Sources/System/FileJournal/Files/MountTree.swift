@@ -91,6 +91,15 @@ struct MountTree: Sendable {
         }
     }
 
+    /// Gives an open file a further name.
+    func link(_ file: OpenFile, at path: MountPath) throws {
+        defer { withExtendedLifetime(file) {} }
+        let source = "/proc/self/fd/\(file.descriptor)"
+        _ = try inParent(of: path) {
+            try checked("link a file", unsafe linkat(AT_FDCWD, source, $0.descriptor, $1, AT_SYMLINK_FOLLOW))
+        }
+    }
+
     func remove(_ path: MountPath, isFolder: Bool = false) throws {
         let flags = isFolder ? AT_REMOVEDIR : 0
         _ = try inParent(of: path) { try checked("remove a file", unsafe unlinkat($0.descriptor, $1, flags)) }

@@ -23,10 +23,12 @@ package struct ReplicaStore: Sendable, Codable, Hashable {
     }
 
     /// Deletes the replicas of a job.
-    package func remove(job: String) throws {
-        guard let store = try? open() else { return }
-        for (path, _) in try store.list(.top, limit: Self.listingLimit) where Self.job(of: path) == job {
-            try remove(replica: path)
+    package func remove(job: String) throws { for replica in replicas(of: job) { try replica.remove() } }
+
+    /// A job's replicas, to be read or deleted.
+    func replicas(of job: String) -> [JournalReplica] {
+        ((try? open().list(.top, limit: Self.listingLimit)) ?? []).filter { Self.job(of: $0.path) == job }.map {
+            JournalReplica(store: self, name: String(decoding: $0.path.name, as: UTF8.self), scope: .records)
         }
     }
 

@@ -68,8 +68,9 @@ package struct MountRollback: Sendable {
         if !mount.isExempt { try SegmentWriter(.rollback(of: incarnation), in: mount.journal).flush() }
         if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
             var scanResult = try mount.tree.scan(for: history)
-            scanResult.writtenByOtherJobs = otherWriters.writtenFiles(journaledIn: mount.sharedFolder)
-            scanResult.writtenByMembers = OtherWriters.jobs(members).writtenFiles(journaledIn: mount.sharedFolder) ?? []
+            scanResult.writtenByOtherJobs = otherWriters.writtenFiles(in: mount)
+            scanResult.linkedFiles = InputLinks(of: mount.journal)?.versions ?? []
+            scanResult.writtenByMembers = OtherWriters.jobs(members).writtenFiles(in: mount) ?? []
             scanResult.isOnlyForJobs = mount.sharedFolder != nil
             comparison = (history, scanResult)
             plan = RollbackPlanner.plan(history, now: scanResult, hasOtherWriters: otherWriters != .jobs([]))
@@ -113,6 +114,10 @@ package struct MountRollback: Sendable {
             backup: backup
         )
         run.run()
+        if let links = InputLinks(of: mount.journal) {
+            links.removeSecondNames()
+            for path in history.linkedAtCheckpoint.values { links.add(path, in: mount.tree, for: writer.id) }
+        }
         writer.flush()
         return RollbackResult(
             changed: names(run.changed.subtracting(run.failed)),

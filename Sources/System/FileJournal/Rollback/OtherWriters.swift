@@ -6,20 +6,34 @@ package enum OtherWriters: Equatable, Sendable {
     /// The jobs are too many to list, or not all of them are known.
     case unknown
 
-    /// The files that these jobs have written in a volume, according to their journals.
+    /// The files that these jobs have written, according to their journals beside a volume or their replicas.
     ///
     /// Returns nil if a journal is missing or has a gap.
-    func writtenFiles(journaledIn folder: String?) -> Set<FileID>? {
-        guard case .jobs(let jobs) = self, let folder, let names = try? FileSystem.list(folder) else { return nil }
+    func writtenFiles(in mount: TrackedMount) -> Set<FileID>? {
+        guard case .jobs(let jobs) = self else { return nil }
         var written = JobFiles()
         for job in jobs {
-            let journals = names.filter { $0.hasPrefix("journal-\(job)-") }.map {
-                JournalFolder(path: "\(folder)/\($0)")
-            }
-            let records = journals.flatMap { journal in journal.ids.flatMap { journal.read($0).records } }
+            let segments =
+                mount.sharedFolder.map { Self.segments(of: job, in: $0) } ?? Self.segments(of: job, beside: mount)
+            let records = segments.flatMap(\.records)
             guard !records.isEmpty, !records.contains(.gap) else { return nil }
             for record in records { written.update(from: record) }
         }
         return Set(written.files.keys)
+    }
+
+    private static func segments(of job: String, in folder: String) -> [Segment] {
+        let names = ((try? FileSystem.list(folder)) ?? []).filter { $0.hasPrefix("journal-\(job)-") }
+        return names.map { JournalFolder(path: "\(folder)/\($0)") }.flatMap { journal in
+            journal.ids.map { journal.read($0) }
+        }
+    }
+
+    /// Returns none unless the job has a whole replica for the same folder in the same store.
+    private static func segments(of job: String, beside mount: TrackedMount) -> [Segment] {
+        guard let own = mount.journal.replica, own.scope == .everything else { return [] }
+        let replicas = own.store.replicas(of: job).filter { !$0.signatures(for: mount.source).isEmpty }
+        let segments = replicas.flatMap { replica in replica.ids.map { replica.read($0, for: mount.journal) } }
+        return segments.allSatisfy { $0.isClosed || $0.id.isRollback } ? segments : []
     }
 }

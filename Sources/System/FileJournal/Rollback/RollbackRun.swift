@@ -119,6 +119,11 @@ struct RollbackRun {
 
     private func recreate(_ old: FileEntry, from copy: FileHistory.Copy?, at name: EntryName, _ path: MountPath) throws
     {
+        if scanResult.linkedFiles.contains(old.version) {
+            guard let file = InputLinks(of: mount.journal)?.open(old.version) else { throw Self.changedMeanwhile }
+            try recordName(name, .movedIn, old.id)
+            return try tree.link(file, at: path)
+        }
         try recordName(name, .movedIn, 0)
         let file = try tree.createFile(path)
         let version = try file.entry().version

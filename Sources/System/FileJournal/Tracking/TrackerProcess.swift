@@ -121,6 +121,7 @@ package final class TrackerProcess {
         }
         drainEvents()
         for recorder in recorders { recorder.finish() }
+        for mount in mounts { InputLinks(of: mount.settings.journal)?.removeSecondNames() }
     }
 
     private func handle(_ event: FileEvents.Event, _ file: OpenFile?) {
@@ -241,9 +242,16 @@ package final class TrackerProcess {
 
     private func checkpoint(_ segment: SegmentID, _ processes: [Int32]) throws {
         let files = Set(try processes.flatMap(usedFiles))
+        let inputs = try processes.filter(InputLinks.deletesInput).flatMap(usedFiles).filter {
+            if case .descriptor(let flags, _) = $0.use { flags & O_ACCMODE == O_RDONLY } else { false }
+        }
         events?.holdAccessesAgain()
         for index in mounts.indices {
             let recorder = try begin(segment, index)
+            for (path, _) in select(inputs, in: index) {
+                let id = InputLinks(of: mounts[index].settings.journal)?.add(path, in: mounts[index].tree, for: segment)
+                if let id { recorder.writer.add(.linked(path, id)) }
+            }
             // Flush the job's files, so that a power loss cannot drop data that the checkpoint assumes is written.
             flusher.flush(recorder.recordBaseline(select(files, in: index)) + recorder.writer.takeDirtyFiles())
         }
