@@ -66,7 +66,10 @@ struct PatternTests {
             return now() - start
         }
         let slow = attacks(on: literal.pattern).first { attack in
-            if seconds(attack, length: 22) > 0.5 { return true }
+            // An exponential search would never end on the longer texts.
+            if stride(from: 12, through: 96, by: 4).contains(where: { seconds(attack, length: $0) > 0.1 }) {
+                return true
+            }
             let short = seconds(attack, length: 1000)
             guard short > 0.001 else { return false }
             // Eight times the text takes 8 times as long if the search is linear, and 64 times if it is quadratic.
@@ -88,9 +91,8 @@ struct PatternTests {
     @Test func noPatternIsCompiledAtRunTime() throws {
         let words = [" Regex(", "(Regex(", "NSRegularExpression", ".regularExpression", "regcomp("]
         for file in try Repository.files(below: "Sources", suffix: ".swift") where !file.isGenerated {
-            guard ["egex(", "egularExpression", "regcomp"].contains(where: { strstr(file.text, $0) != nil }) else {
-                continue
-            }
+            // Few files have such words at all, and looking for them is quicker than reading.
+            guard words.contains(where: { (word: String) in strstr(file.text, word) != nil }) else { continue }
             let code = SwiftText(file.text).code
             expectNone(words.filter { code.contains($0) }.map { "\(file.path): \($0): use BoundedRegex" })
         }
