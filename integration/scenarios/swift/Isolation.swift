@@ -47,6 +47,18 @@ struct SharedDisk: PythonScenario {
     static let isLong = true
 }
 
+/// One user's ordinary work reaches limits of the kernel, while another one works.
+struct Neighbours: PythonScenario {
+    static let name = "Neighbours"
+    static let promise = "a node runs hundreds of isolated containers, and a limit of its kernel fails no job"
+    static let folder = "isolation"
+    static let module = "neighbours"
+    static let layout = Isolation.layout
+    static let nodes = ["north3"]
+    static let settings = ["qos.capacity=4"]
+    static let isLong = true
+}
+
 /// The cost of isolation for the start of a container.
 struct IsolationBenchmark: PythonScenario {
     static let name = "IsolationBenchmark"

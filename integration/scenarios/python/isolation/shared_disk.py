@@ -1,7 +1,9 @@
 """SharedDisk: ada tries to use up a small disk, while cy works."""
 
 import contextlib
+import itertools
 import os
+import signal
 import tarfile
 import tempfile
 from collections.abc import Iterator
@@ -105,6 +107,59 @@ def inodes(cluster: Cluster) -> None:
         expect("out of inodes" in message, message)
 
 
+def state_folder(cluster: Cluster) -> Path:
+    return Path(f"/proc/{cluster.ingress.process}/root{cluster.ingress.folder}/state")
+
+
+@contextlib.contextmanager
+def ballast(cluster: Cluster, leaving: int) -> Iterator[None]:
+    """A file outside Godwit takes all but so many mebibytes."""
+    free = os.statvfs(file := state_folder(cluster))
+    with (file := file / "ballast").open("wb") as opened:
+        os.posix_fallocate(opened.fileno(), 0, free.f_bavail * free.f_frsize - (leaving << 20))
+    try:
+        yield
+    finally:
+        file.unlink()
+
+
+def filled_from_outside(cluster: Cluster) -> None:
+    """When something else fills the disk, a quiet job runs on, and one that writes waits without using a retry."""
+    with small_disk(cluster):
+        steady = Job(cluster, "ada", "steady", "/tenant", "fill", 40)
+        layers = state_folder(cluster) / "containers"
+        eventually("its file", lambda: [f.stat().st_size for f in layers.glob(f"{steady.id}-1/layer/upper/fill")] == [40 << 20])
+        writer = Job(cluster, "ada", "writer")
+        writer.await_state("running")
+        with ballast(cluster, leaving=25):
+            steady.command("exec", "--", "/tenant", "write", "/line", "one more")
+            said = cluster.attempt("job", "checkpoint", steady.id, user="ada")
+            expect("must stay free" in " ".join((said.stdout + said.stderr).split()), str(said))
+            cluster.attempt("job", "exec", writer.id, "--", "/tenant", "leave", 40, user="ada")
+            writer.await_state("queued")
+            expect("not because of this job" in " ".join((history := writer.command("explain")).split()), history)
+            expect(steady.await_state("running")["incarnation"] == 1, "the quiet job was disturbed")
+        expect(writer.await_state("running")["incarnation"] == 2, "the writer did not start again once")
+
+
+def exhausted_inodes(cluster: Cluster) -> None:
+    """A job that takes the last inode before the agent notices fails once, and the reason is named."""
+    with small_disk(cluster):
+        job = Job(cluster, "ada", "files")
+        job.await_state("running")
+        upper = state_folder(cluster) / f"containers/{job.id}-1/layer/upper"
+        os.kill(cluster.ingress.process, signal.SIGSTOP)
+        try:
+            with contextlib.suppress(OSError):
+                for number in itertools.count():
+                    (upper / str(number)).touch()
+        finally:
+            os.kill(cluster.ingress.process, signal.SIGCONT)
+        summary = job.await_state("failed")
+        expect("out of inodes" in summary["message"] and summary["incarnation"] == 1, str(summary))
+        eventually("free inodes", lambda: not upper.exists())
+
+
 def many_jobs(cluster: Cluster) -> None:
     """On a full disk the user with the most loses a job, although another user's job is the largest."""
     with small_disk(cluster):
@@ -119,4 +174,4 @@ def many_jobs(cluster: Cluster) -> None:
             cluster.attempt("job", "cancel", job.id, "--grace", "1ms", user="ada")
 
 
-CHECKS = [kept_output, uploads, images, checkpoints, inodes, many_jobs]
+CHECKS = [kept_output, uploads, images, checkpoints, inodes, filled_from_outside, exhausted_inodes, many_jobs]

@@ -134,6 +134,18 @@ def agent_within(cluster: Cluster, *command: str) -> Iterator[None]:
         eventually("an answer of the agent", lambda: cluster.godwit("job", "list"))
 
 
+@contextlib.contextmanager
+def own_user_namespace() -> Iterator[list[str]]:
+    """Gives the command that enters a user namespace, whose limits can change without affecting the machine."""
+    with subprocess.Popen(["unshare", "--user", "--mount", "cat"], stdin=subprocess.PIPE) as holder:
+        own = Path("/proc/self/ns/user").readlink()
+        eventually("a user namespace", lambda: Path(f"/proc/{holder.pid}/ns/user").readlink() != own)
+        # Not all IDs, or runc would expect to have the rights of the initial namespace.
+        for name in ("uid_map", "gid_map"):
+            Path(f"/proc/{holder.pid}/{name}").write_text("0 0 4294967294")
+        yield ["nsenter", f"--target={holder.pid}", "--user", "--mount"]
+
+
 def expect_same_program(job: Job, token: str) -> None:
     expect(job.answer()["token"] == token, "the program has begun anew")
     expect(job.attempt("read", "/kept") == "written", "its file is lost")

@@ -2,14 +2,13 @@
 
 import json
 import subprocess
-from pathlib import Path
 from typing import Any
 
 from cluster import ADMINISTRATOR, USER, Cluster
 from expectations import eventually, expect
 from isolation.forwarding import forwarded_port
 from isolation.networks import server
-from isolation.tenants import FIRST_ID, PORT, Job, agent_within, document, image, node_user
+from isolation.tenants import FIRST_ID, PORT, Job, agent_within, document, image, node_user, own_user_namespace
 
 # The agent of the first check is in a user namespace, where it cannot change the network. Later checks enable that.
 NETWORK = False
@@ -31,13 +30,7 @@ def apply(cluster: Cluster, kind: str, name: str, status: int = 0, **keys: Any) 
 
 def no_user_namespaces(cluster: Cluster) -> None:
     """Where user namespaces are off, a user's job still gets its own network, and `status` and `doctor` warn."""
-    with subprocess.Popen(["unshare", "--user", "--mount", "cat"], stdin=subprocess.PIPE) as holder:
-        own = Path("/proc/self/ns/user").readlink()
-        eventually("a user namespace", lambda: Path(f"/proc/{holder.pid}/ns/user").readlink() != own)
-        # Not all IDs, or runc would expect to have the rights of the initial namespace.
-        for name in ("uid_map", "gid_map"):
-            Path(f"/proc/{holder.pid}/{name}").write_text("0 0 4294967294")
-        enter = ["nsenter", f"--target={holder.pid}", "--user", "--mount"]
+    with own_user_namespace() as enter:
         subprocess.run([*enter, "sh", "-c", "echo 0 >/proc/sys/user/max_user_namespaces"], check=True)
         config = cluster.ingress.folder / "agent.yaml"
         doctor = [*enter, "unshare", "--net", cluster.programs.resolve() / "godwitd", "doctor", "--config", config]
