@@ -65,6 +65,7 @@ extension FileService {
         fullShares.withLock { [full] in $0 = full }
     }
 
+    /// Adds the user to those whose new jobs wait, if their share is full.
     package func reviewShare(of user: UserID) async {
         guard mayHaveFullShare, fullShares.withLock({ !$0.contains(user) }), await isShareFull(of: user) else { return }
         fullShares.withLock { if !$0.contains(user) { $0.append(user) } }

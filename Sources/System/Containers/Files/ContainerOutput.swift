@@ -25,7 +25,7 @@ package struct ContainerOutput: Sendable {
     /// Moves the files that match `paths` into `target`, which must be on the same file system; idempotent.
     ///
     /// The files at `secrets` are deleted first, so that no pattern selects them. If `staging` is given, it replaces
-    /// `paths`. With `replacingLinks`, a symbolic link to something that the job has written becomes that file or folder.
+    /// `paths`. With `replacingLinks`, a link to something that the job has written becomes that file or folder.
     package func moveFiles(
         _ paths: [String],
         prefix: String? = nil,

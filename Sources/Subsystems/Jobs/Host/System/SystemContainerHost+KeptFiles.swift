@@ -9,6 +9,7 @@ import SwiftProtobuf
 
 // Keeps the files that a job has written in its container.
 extension SystemContainerHost {
+    /// Moves the layer's files to ``NodeFiles/keptOutputs``, or copies the working folder of a mirrored job there.
     package func keepFiles(
         of key: ContainerKey,
         for job: JobRecord,
