@@ -68,8 +68,8 @@ package struct ContainerPlan: Sendable {
     var completedIterations = 0
     /// The attempt to which the container's file journal belongs; nil if it has no journal.
     var trackedAttempt: String?
-    /// Whether an earlier container of the job has run, on any node.
-    var hasRunBefore = false
+    /// Whether the job has run before, and its user has not accepted whatever files it finds.
+    var needsEarlierFolders = false
     /// The file systems below the job's mounts; if nil, the host finds them.
     var submounts: Submounts?
     /// The gang settings; nil unless the job is a member of a multi-node job.

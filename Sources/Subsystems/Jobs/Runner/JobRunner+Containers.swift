@@ -40,9 +40,10 @@ extension JobRunner {
             record.specification.files.output != nil && record.specification.outputDataset == nil
             && !record.role.returnsResult
         plan.completedIterations = record.completedIterations
-        plan.hasRunBefore = record.firstStarted != nil
         if record.specification.tracksFiles {
-            plan.trackedAttempt = await newestState.attemptOwner(of: record).attemptName
+            let owner = await newestState.attemptOwner(of: record)
+            plan.trackedAttempt = owner.attemptName
+            plan.needsEarlierFolders = record.firstStarted != nil && owner.doubts?.acceptsFiles != true
         }
         if record.specification.type.isCoscheduled { plan.gangMember = await newestState.containerMember(record) }
         // A user's services reach each other by short names such as `db`, as under Compose and Kubernetes.

@@ -148,7 +148,7 @@ extension SystemContainerHost: FileRollbackHost {
     /// Each container leaves a log on its node, even if it had no journal.
     private func hasRunOnlyElsewhere(_ plan: ContainerPlan) -> Bool {
         let job = plan.key.job
-        return plan.hasRunBefore && archive.folders(of: job) { unarchivedLogs(of: job) }.isEmpty
+        return plan.needsEarlierFolders && archive.folders(of: job) { unarchivedLogs(of: job) }.isEmpty
     }
 
     /// Deletes unneeded journals in a background task, because a volume's file server may hang.
