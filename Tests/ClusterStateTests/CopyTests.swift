@@ -386,6 +386,8 @@ struct CopyTests {
         #expect(bench.state.surplusCheckpointKeys(at: Bench.at(later)) == [])
         bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(30))))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), at: 31)
+        #expect(bench.state.surplusCheckpointKeys(at: Bench.at(later)) == [], "the ended job keeps its checkpoint")
+        bench.apply(.job(.prune(time: Bench.at(31) + JobRecord.checkpointKeepTime)))
         bench.apply(.checkpoint(.checkpointRetired(job: Bench.id(1), generation: CheckpointGeneration(rawValue: 1))))
         #expect(bench.state.surplusCheckpointKeys(at: Bench.at(40)) == [], "one may be under way")
         #expect(bench.state.surplusCheckpointKeys(at: Bench.at(later)) == [1])

@@ -136,6 +136,21 @@ struct KeptCheckpointTests {
         #expect(flow.bench.refusal(command)?.message.contains("was restarted after this run") == true)
     }
 
+    @Test mutating func aRunThatHasNotEndedStaysInItsSchedule() throws {
+        flow.submit(
+            try flow.submission("s") {
+                $0.schedule = JobSpecification.Schedule(when: "R//PT10M")
+                $0.array = .init(indices: .init(count: 2))
+            }
+        )
+        for command in state.dueRuns(at: Bench.start) { flow.bench.apply(command) }
+        let task = try #require(state.liveJobs.first { $0.role.isTask }?.id.rawValue)
+        try run(task)
+        flow.bench.apply(try continuation(of: task))
+        try flow.cancel("s")
+        #expect(state.liveJobCount == 0)
+    }
+
     @Test mutating func aWaitingDependentFollowsTheContinuedJob() throws {
         flow.submit(try flow.submission("a"))
         flow.submit(try flow.submission("b", after: [("a", .success)]) { $0.ifNever = .wait })

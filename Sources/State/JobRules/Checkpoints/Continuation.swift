@@ -101,8 +101,8 @@ extension JobTable {
 
     /// Makes an ended job live again, with its members and its ended array and workflow.
     ///
-    /// `body` is called for each member and then for the job, which are `suspended` at that point. A run of a schedule
-    /// is detached from it, like a restarted run. A refusal changes nothing.
+    /// `body` is called for each member and then for the job, which are `suspended` at that point. An ended run of a
+    /// schedule is detached from it, like a restarted run. A refusal changes nothing.
     mutating func reopen(
         _ id: JobID,
         at time: Timestamp,
@@ -116,7 +116,7 @@ extension JobTable {
         for record in ancestors.reversed() + members(of: id) + [job] {
             var change = JobChange(records[record.id] ?? record, at: time, in: cluster)
             if record.state.isFinal { change.reopen() }
-            if record.id == top.id, record.parent != nil {
+            if record.id == top.id, record.state.isFinal, record.parent != nil {
                 change.record.flow?.parent = nil
                 change.record.flow?.index = nil
             }
@@ -135,14 +135,14 @@ extension JobTable {
         }
     }
 
-    /// The array and the workflow of an ended job, innermost first; refuses if they cannot take the job back.
+    /// The array and the workflow of an ended job, up to the first live one; refuses if they cannot take the job back.
     private func ancestors(
         toReopen job: JobRecord,
         at time: Timestamp,
         in cluster: JobContext
     ) throws(Refusal) -> [JobRecord] {
         var chain = [job]
-        while let parent = chain.last?.parent.flatMap({ records[$0] }),
+        while let last = chain.last, last.state.isFinal, let parent = last.parent.flatMap({ records[$0] }),
             parent.role == .array || parent.role == .workflow
         {
             chain.append(parent)
