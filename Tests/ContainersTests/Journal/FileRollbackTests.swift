@@ -174,7 +174,7 @@ import Testing
         try await job.checkpoint()
         try await job.run("echo 1 >>both")
         try await job.crash(losingNode: true)
-        var records = ""
+        var records = JournalRecord.gap.line
         for name in ["both", "theirs"] {
             let id = try OpenFile("\(job.data)/\(name)", 0).entry().id
             records += JournalRecord.created(MountPath.top.appending(name.utf8), id).line

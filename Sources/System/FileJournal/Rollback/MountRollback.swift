@@ -70,7 +70,7 @@ package struct MountRollback: Sendable {
             var scanResult = try mount.tree.scan(for: history)
             scanResult.writtenByOtherJobs = otherWriters.writtenFiles(in: mount)
             scanResult.linkedFiles = InputLinks(of: mount.journal)?.versions ?? []
-            scanResult.writtenByMembers = OtherWriters.jobs(members).writtenFiles(in: mount) ?? []
+            scanResult.writtenByMembers = OtherWriters.filesWritten(byMembers: members, in: mount)
             scanResult.isOnlyForJobs = mount.sharedFolder != nil
             comparison = (history, scanResult)
             plan = RollbackPlanner.plan(history, now: scanResult, hasOtherWriters: otherWriters != .jobs([]))

@@ -16,8 +16,21 @@ package enum OtherWriters: Equatable, Sendable {
             let segments =
                 mount.sharedFolder.map { Self.segments(of: job, in: $0) } ?? Self.segments(of: job, beside: mount)
             let records = segments.flatMap(\.records)
-            guard !records.isEmpty, !records.contains(.gap) else { return nil }
+            let isWhole = mount.sharedFolder != nil || segments.allSatisfy { $0.isClosed || $0.id.isRollback }
+            guard isWhole, !records.isEmpty, !records.contains(.gap) else { return nil }
             for record in records { written.update(from: record) }
+        }
+        return Set(written.files.keys)
+    }
+
+    /// The files that the other members of a gang are known to have written.
+    ///
+    /// Their journals need not be whole: a member may have lost its node, or have begun its own restore.
+    static func filesWritten(byMembers members: [String], in mount: TrackedMount) -> Set<FileID> {
+        var written = JobFiles()
+        for member in members {
+            let segments = mount.sharedFolder.map { segments(of: member, in: $0) } ?? segments(of: member, beside: mount)
+            for record in segments.flatMap(\.records) { written.update(from: record) }
         }
         return Set(written.files.keys)
     }
@@ -29,11 +42,10 @@ package enum OtherWriters: Equatable, Sendable {
         }
     }
 
-    /// Returns none unless the job has a whole replica for the same folder in the same store.
+    /// Returns none unless the job has a replica for the same folder in the same store.
     private static func segments(of job: String, beside mount: TrackedMount) -> [Segment] {
         guard let own = mount.journal.replica, own.scope == .everything else { return [] }
         let replicas = own.store.replicas(of: job).filter { !$0.signatures(for: mount.source).isEmpty }
-        let segments = replicas.flatMap { replica in replica.ids.map { replica.read($0, for: mount.journal) } }
-        return segments.allSatisfy { $0.isClosed || $0.id.isRollback } ? segments : []
+        return replicas.flatMap { replica in replica.ids.map { replica.read($0, for: mount.journal) } }
     }
 }
