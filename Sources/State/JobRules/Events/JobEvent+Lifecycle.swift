@@ -156,12 +156,13 @@ extension JobEvent {
         Self(.failed, "\(diagnosis) It failed to start \(count) times in \(duration.text), and is given up.")
     }
 
-    static func stoppedAtTimeLimit(_ limit: Duration, logFile: String?) -> Self {
+    static func stoppedAtTimeLimit(_ limit: Duration, logFile: String?, mayContinue: Bool) -> Self {
+        let remedy = mayContinue ? "" : " Submit it with a longer one."
         let output = logFile.map { " Its output is in \($0)." } ?? ""
         return Self(
             .failed,
             code: "timeLimit",
-            "It ran out of time, and was stopped at its time limit of \(limit.text). Submit it with a longer one.\(output)"
+            "It ran out of time, and was stopped at its time limit of \(limit.text).\(remedy)\(output)"
         )
     }
 

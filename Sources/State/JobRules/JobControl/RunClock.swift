@@ -1,6 +1,7 @@
 package import JobModel
 import NodeRules
 package import ShareRules
+import StateCore
 
 /// How long a job has run.
 struct RunClock: Sendable, Codable, Equatable {
@@ -104,7 +105,8 @@ extension JobChange {
         else {
             return nil
         }
-        return .stoppedAtTimeLimit(limit, logFile: record.logFile)
+        let mayContinue = has(.keptCheckpoints) && record.isContinuable && record.newestGoodCheckpoint != nil
+        return .stoppedAtTimeLimit(limit, logFile: record.logFile, mayContinue: mayContinue)
     }
 
     /// The final event of a job that ended at its time limit or after the warning signal; nil for other jobs.

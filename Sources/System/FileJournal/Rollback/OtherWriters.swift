@@ -29,7 +29,8 @@ package enum OtherWriters: Equatable, Sendable {
     static func filesWritten(byMembers members: [String], in mount: TrackedMount) -> Set<FileID> {
         var written = JobFiles()
         for member in members {
-            let segments = mount.sharedFolder.map { segments(of: member, in: $0) } ?? segments(of: member, beside: mount)
+            let segments =
+                mount.sharedFolder.map { segments(of: member, in: $0) } ?? segments(of: member, beside: mount)
             for record in segments.flatMap(\.records) { written.update(from: record) }
         }
         return Set(written.files.keys)
