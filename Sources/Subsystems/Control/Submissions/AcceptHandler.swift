@@ -91,9 +91,9 @@ struct AcceptHandler: Sendable {
         var causes = Set(jobs.flatMap { sequence(first: $0.id) { state.job($0)?.parent } })
         var names: [String] = []
         var problem = ""
-        // A job is always submitted after those that it depends on.
+        // A job always has a higher number than those that it depends on.
         let ended = state.jobs(in: .ended).filter { $0.submitter == jobs.first?.submitter && $0.flow?.awaited != nil }
-        for job in ended.sorted(by: { $0.submitted < $1.submitted }) where job.wasCancelled(forFailureOf: causes) {
+        for job in ended.sorted(by: { $0.number ?? 0 < $1.number ?? 0 }) where job.wasCancelled(forFailureOf: causes) {
             causes.insert(job.id)
             let name = job.specification.name
             guard names.count < Self.jobLimit else {
