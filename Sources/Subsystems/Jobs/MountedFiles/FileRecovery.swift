@@ -80,7 +80,9 @@ import Replication
         guard state.mayUse(.resultDoubts) else {
             return FileFindings.action(rule ?? .wait, for: origin, isAccepted: origin == .named)
         }
-        let isAccepted = state.attemptOwner(of: record).doubts?.acceptsFiles == true
+        // A single node that has not raised its state format yet does not store the word.
+        let isAccepted =
+            state.attemptOwner(of: record).doubts?.acceptsFiles == true || !state.has(.resultDoubts) && origin == .named
         return FileFindings.action(rule, for: origin, isAccepted: isAccepted)
     }
 
