@@ -93,6 +93,7 @@ struct DoubtTests {
 
     @Test func namingAGenerationAcceptsTheFilesOfThatRestoreOnly() {
         var bench = Bench.running()
+        bench.apply(.flow(.raiseToVersion12))
         bench.checkpoint(at: 10)
         let generation = bench.job.lastGeneration
         bench.apply(
@@ -127,6 +128,7 @@ struct DoubtTests {
         #expect(try flow["a"].state == .failed)
         #expect(try flow["a"].message.contains("`godwit job accept 'a'`"))
         #expect(try flow["b"].state == .cancelled)
+        #expect(try flow["b"].message.contains("That result is in doubt"))
     }
 
     @Test func oneMembersDoubtEndsTheRestoreOfItsGang() {

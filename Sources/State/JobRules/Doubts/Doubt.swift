@@ -100,6 +100,12 @@ extension JobRecord {
     /// Whether something is known against the job's result that nobody has accepted.
     package var isInDoubt: Bool { doubts?.all.contains { !$0.isAccepted } == true }
 
+    /// Whether the job, or a job of this array or workflow, has failed with the reason `resultInDoubt`.
+    var hasFailedInDoubt: Bool {
+        doubts?.end != nil || tasks?.runs.contains(where: \.status.isInDoubt) == true
+            || flow?.steps?.contains { $0.isInDoubt == true } == true
+    }
+
     /// Whether a new doubt would let the job run on, because its user's word covers it or the job has no result.
     package func accepts(_ doubt: Doubt) -> Bool {
         if doubt.isAccepted || specification.checkpoint.onConflict == .continue || !hasResult { return true }

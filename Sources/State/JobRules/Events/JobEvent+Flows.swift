@@ -9,7 +9,8 @@ extension JobEvent {
     static func dependencies(_ awaited: [DependencyStatus]) -> Self {
         if let broken = awaited.first(where: \.isUnsatisfiable) {
             let failed = broken.end == .completed ? "" : " --failed"
-            let remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
+            var remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
+            if broken.isInDoubt == true { remedy = "job accept '\(broken.reference)'` or `godwit \(remedy)" }
             return Self(
                 .warned,
                 reason: Reason(.dependencyFailed, job: broken.job),
@@ -31,6 +32,9 @@ extension JobEvent {
         var remedy = ""
         if let buildFailure = broken.buildFailure {
             remedy = " \(buildFailure)"
+        } else if broken.isInDoubt == true {
+            // A plain restart would run that job on the files that are in doubt.
+            remedy = " That result is in doubt; `godwit job show '\(broken.reference)'` says what to do."
         } else if job.parent == nil, broken.on == .success {
             // The message of a workflow has the remedy for its jobs.
             let who = broken.owner == job.submitter ? "Run" : "Have its owner run"
@@ -50,7 +54,7 @@ extension JobEvent {
         guard hasFailures else { return Self(.completed, summary) }
         let name = job.specification.name
         var remedy = " `godwit job restart '\(name)' --failed` runs the failed ones again."
-        if job.tasks?.runs.contains(where: \.status.isInDoubt) == true {
+        if job.hasFailedInDoubt {
             remedy += " Some are in doubt: delete their results first, or keep them with `godwit job accept '\(name)'`."
         }
         return Self(.failed, job.flow?.schedule == nil ? summary + remedy : summary)

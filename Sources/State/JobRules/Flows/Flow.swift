@@ -100,6 +100,8 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     var wasReady: Bool?
     /// The message of a target that is a failed build; stored since state format 11.
     var buildFailure: String?
+    /// Set if the target has failed because a result is in doubt; stored since state format 12.
+    var isInDoubt: Bool?
 
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
         self.job = job
@@ -126,8 +128,10 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
         if let index {
             let position = try record.position(ofTask: index)
             end = record.tasks?[position].end
+            isInDoubt = record.tasks?[position].isInDoubt == true ? true : nil
         } else {
             end = record.state.isFinal ? record.state : nil
+            isInDoubt = end == .failed && record.hasFailedInDoubt ? true : nil
         }
         job = record.id
         owner = record.submitter
@@ -162,6 +166,8 @@ package struct WorkflowStep: Sendable, Codable, Equatable {
     package var isSkipped = false
     /// The name of the job whose failure caused the skip.
     var cause: String?
+    /// Set if the job has failed because a result is in doubt; stored since state format 12.
+    var isInDoubt: Bool?
 
     package init(job: JobID, name: String) {
         self.job = job

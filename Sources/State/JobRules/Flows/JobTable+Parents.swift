@@ -232,6 +232,7 @@ extension JobRecord {
             guard flow?.steps?[position].end == nil else { return }
             flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isUnsatisfiable && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
+            flow?.steps?[position].isInDoubt = child.state == .failed && child.hasFailedInDoubt ? true : nil
             // A step counts as failed, not as skipped, if it needed a job outside the workflow that failed. A failed
             // job inside the workflow is already counted as a step of its own.
             let broken = child.flow?.awaited?.filter(\.isUnsatisfiable) ?? []
