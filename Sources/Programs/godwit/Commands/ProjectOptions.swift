@@ -82,16 +82,16 @@ struct ProjectRun {
         context.diagnostics.write("godwit: \(summary)\n")
     }
 
-    /// Says how to get the files that a run without `--fetch` has changed; the message of a failure says so too.
+    /// Says how to get the files that a run without `--fetch` has changed.
     private func mentionKeptFiles(
         of job: WireJobSubmitReply,
         _ options: ClusterOptions,
         in context: CommandContext
     ) async {
-        let state = try? await options.withConnection(in: context) {
-            try await KeptFilesFetch(of: job.id, through: $0).state
+        let name = try? await options.withConnection(in: context) {
+            try await KeptFilesFetch(of: job.id, through: $0).kept.name
         }
-        guard state == JobState.completed.rawValue else { return }
+        guard name != nil else { return }
         context.diagnostics.write(
             "godwit: the files that it changed are kept for 7 days; 'godwit job fetch \(job.name) --path .' gets them\n"
         )
