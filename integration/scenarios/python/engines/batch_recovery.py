@@ -119,7 +119,8 @@ def no_journal(cluster: Cluster) -> None:
     """A script or a task whose files cannot be put back fails, and its files stay as they are."""
     await_voters(cluster)
     shell = Shell(cluster)
-    shell("touch .godwit-no-rollback")
+    # The next `Shell` removes it.
+    (cluster.folder / ".godwit-no-rollback").touch()
     job = Work(shell, shell.submit("", ROWS))
     job.await_lines("rows", 5)
     job.lose_node()
