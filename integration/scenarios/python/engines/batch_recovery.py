@@ -152,6 +152,7 @@ def function_retries(cluster: Cluster) -> None:
         shell = Shell(cluster)
         (shell.folder / "f.json").write_text(json.dumps({"function": name, "command": command} | keys | in_folder(shell)))
         shell(f"godwit function apply f.json; godwit function call {name} f.json")
+        shell(f"godwit function remove {name}")
         expect_equal(f"the rows of {name}", len(lines(shell.folder / "rows")), count)
 
 
@@ -248,8 +249,10 @@ def r_script(cluster: Cluster) -> None:
     await_voters(cluster)
     undisturbed = start("--export=ALL,PAUSE=0")
     undisturbed.expect_end("COMPLETED")
-    job = start("--export=ALL,PAUSE=0.5 --time=2")
-    eventually("an automatic checkpoint", lambda: "Checkpoint 1" in job.shell(f"godwit job explain {job.name}"), 120, 2)
+    job = start("--export=ALL,PAUSE=0.25 --time=1")
+    job.await_lines("trace.txt", 10)
+    # The first automatic checkpoint would take minutes.
+    job.shell(f"godwit job checkpoint {job.name}")
     job.await_lines("trace.txt", len(lines(job.shell.folder / "trace.txt")) + 25)
     job.lose_node()
     job.expect_end("TIMEOUT")
