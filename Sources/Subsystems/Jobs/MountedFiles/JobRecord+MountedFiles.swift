@@ -42,10 +42,13 @@ extension ClusterState {
     func otherWriters(of record: JobRecord, since time: Timestamp) -> OtherWriters {
         // The siblings of an array task or function call may already be archived, so they cannot be listed.
         if attemptOwner(of: record).arrayID != nil || record.role.returnsResult { return .unknown }
-        let others = jobs(in: .all).filter { other in
+        let candidates = jobs(in: .all).filter { other in
             other.id != record.id && other.id != record.parent && attemptOwner(of: other).firstStarted != nil
                 && other.ended ?? time >= time && record.sharesFiles(with: other)
         }
+        // A parent stands for children that are no longer listed. An idle function or schedule has written nothing.
+        let activeParents = Set(candidates.compactMap(\.parent))
+        let others = candidates.filter { $0.role.runsOnNode || $0.role == .array || activeParents.contains($0.id) }
         return others.count > Self.otherWriterLimit ? .unknown : .jobs(others.map(\.id.rawValue))
     }
 }

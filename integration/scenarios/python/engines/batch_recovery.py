@@ -99,7 +99,7 @@ def killed_container(cluster: Cluster) -> None:
 
 
 def lost_node(cluster: Cluster) -> None:
-    """The same on another node."""
+    """The same on another node; the idle functions of the earlier check do not count as other writers."""
     await_voters(cluster)
     job = interrupted(cluster, fault="lose the node")
     job.expect_end("COMPLETED")
@@ -152,7 +152,6 @@ def function_retries(cluster: Cluster) -> None:
         shell = Shell(cluster)
         (shell.folder / "f.json").write_text(json.dumps({"function": name, "command": command} | keys | in_folder(shell)))
         shell(f"godwit function apply f.json; godwit function call {name} f.json")
-        shell(f"godwit function remove {name}")
         expect_equal(f"the rows of {name}", len(lines(shell.folder / "rows")), count)
 
 
