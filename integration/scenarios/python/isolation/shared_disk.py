@@ -163,6 +163,8 @@ def exhausted_inodes(cluster: Cluster) -> None:
 def many_jobs(cluster: Cluster) -> None:
     """On a full disk the user with the most loses a job, although another user's job is the largest."""
     with small_disk(cluster):
+        # Her image is uploaded while the file store has room.
+        Job(cluster, "ada", "first", "/tenant", "leave", 0).await_state("completed")
         large = Job(cluster, "cy", "large", "/tenant", "fill", 150)
         large.await_state("running")
         free = os.statvfs(f"/proc/{cluster.ingress.process}/root{cluster.ingress.folder}/state")
