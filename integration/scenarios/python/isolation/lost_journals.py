@@ -9,7 +9,7 @@ from typing import Any
 
 from cluster import NOBODY, Cluster, is_running, user_folder
 from expectations import eventually, expect, expect_equal
-from isolation.file_servers import private_home, run
+from isolation.file_servers import mount_squashed, run
 from isolation.node_faults import FAULTY, WELL, Job, emptied, in_namespace, mounts, restart_faulty, start_faulty
 from isolation.shared_folders import await_growth, site
 from programs.job import Job as Processes
@@ -86,10 +86,11 @@ def end_and_check(job: Job, folder: Path) -> None:
 
 
 def squashed_home(cluster: Cluster) -> None:
-    """Files below a home that root cannot enter are put back on the next node, and nothing is left in that home."""
+    """Files below a home that root cannot write are put back on the next node, and nothing is left in that home."""
     home, export = prepare(cluster) / "home", cluster.folder / "export"
-    run("mount", "--mkdir", "-t", "tmpfs", "export", export)
-    private_home(export, home)
+    run("mount", "--mkdir", "-t", "tmpfs", "-o", "mode=700", "export", export)
+    # Nobody could write in a `private_home`, whose group is not mapped.
+    mount_squashed(user_folder(export), home)
     for name in ("restarted", "restored"):
         served = user_folder(export / name)
         run(*fill(served))
