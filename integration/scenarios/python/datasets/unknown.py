@@ -131,9 +131,20 @@ def scrub(cluster: Cluster) -> None:
     ada.upload("create single --replicas 1")
     there = {"node": holders(ada, "single", 1)[0]}
     ada.await_log(job := ada.submit("exposed", "single", HOLD, constraints=there))
+    keys = {"checkpoint": {"recovery": "fail"}, "output": {"dataset": "derived", "paths": ["/out"]}}
+    script = "cat /data/* >/out; cat /out; echo; until [ -e /go ]; do sleep 0.2; done"
+    ada.await_log(writer := ada.submit("deriving", "single", script, constraints=there, **keys))
     stored(cluster, f"single/*/tree/{MARKER}")[0].write_text(MARKER.upper())
     eventually("the report", lambda: "are damaged" in status(cluster))
-    eventually("the doubt", lambda: "was damaged" in str(ada.ask(f"job show {job}")["job"].get("warnings")))
+    ada.await_state(job, "failed", "was damaged")
+    # Without checkpoints a job runs to its end, and its version counts only once it is accepted.
+    eventually("the doubt", lambda: "was damaged" in str(ada.ask(f"job show {writer}")["job"].get("warnings")))
+    cluster.attempt("job", "exec", writer, "--", "/bin/sh", "-c", ":>/go", user="ada")
+    ada.await_state(writer, "failed", "Its program succeeded, but its result is in doubt")
+    expect("incomplete" in ada.run("dataset show derived"), "its version is not marked")
+    ada.run(f"job accept {writer}")
+    ada.await_state(writer, "completed")
+    ada.await_log(ada.submit("following", "derived"))
     ada.await_state(ada.submit("spared", "single", constraints=there), "failed", "damaged")
     ada.upload("update single")
     ada.await_log(ada.submit("served", "single", constraints=there))
