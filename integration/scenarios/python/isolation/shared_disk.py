@@ -53,7 +53,8 @@ def kept_output(cluster: Cluster) -> None:
 
         for name in ("first", "second", "third"):
             expect("keeps it" in (message := fate(name)), message)
-        eventually("the node's report", lambda: "godwit-full-shares" in str(cluster.admin("node", "list", "-o", "json")))
+        text = document(cluster, "planned")
+        eventually("the node's report", lambda: "share" in str(cluster.attempt("job", "plan", "-", text=text, user="ada")))
         waiting = Job(cluster, "ada", "fourth", "/tenant", "leave", 1)
         eventually("the remedy", lambda: "godwit output remove" in waiting.summary().get("message", ""))
         Job(cluster, "cy", "meanwhile", "/tenant", "leave", 1).await_state("completed")
