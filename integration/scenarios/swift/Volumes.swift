@@ -39,6 +39,6 @@ struct ForegroundOutput: PythonScenario {
     static let folder = "isolation"
     static let module = "foreground"
     static let nodes = ["north1", "north2", "north3"]
-    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true", "containerLogs.fileSize=256KiB"]
+    static let settings = [AgentCluster.votesSoon, "limits.schedulesJobs=true", "containerLogs.fileSize=2MiB"]
     static let isLong = true
 }

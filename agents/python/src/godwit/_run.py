@@ -243,8 +243,6 @@ def _fetch(client: Client, results: JSON, folder: Path, *, overwrite: bool) -> N
     try:
         count = len(client.dataset(results["version"]).fetch(folder, overwrite=overwrite))
     except FetchConflict as error:
-        remedy = (
-            f"use `godwit job fetch {results['job']} NEW-FOLDER`, or `godwit job fetch {results['job']} --replace`"
-        )
+        remedy = f"use `godwit job fetch {results['job']} NEW-FOLDER`, or `godwit job fetch {results['job']} --replace`"
         raise Error(f"{error}; {remedy}") from error
     say(f"fetched {count} changed file{'' if count == 1 else 's'} of {results['name']} into {folder}")

@@ -1,4 +1,4 @@
-"""ForegroundOutput: three nodes without a storage, whose logs hold only 1 MiB for each container."""
+"""ForegroundOutput: three nodes without a storage, whose logs hold only 8 MiB for each container."""
 
 import contextlib
 import random
@@ -12,7 +12,8 @@ from cluster import Cluster
 from expectations import eventually, expect, expect_equal
 from isolation.tenants import oci_image
 
-COUNT = 200_000
+COUNT = 300_000
+DATA = random.Random(1).randbytes(14_000_000) + b"x" * 100_000
 NUMBERS = "".join(f"{number}\n" for number in range(1, COUNT + 1)).encode()
 
 
@@ -21,7 +22,7 @@ def shell_image(cluster: Cluster) -> str:
     if not root.exists():
         (root / "bin").mkdir(parents=True)
         (root / "tmp").mkdir()
-        (root / "data").write_bytes(random.Random(1).randbytes(3_000_000) + b"x" * 100_000)
+        (root / "data").write_bytes(DATA)
         subprocess.run(["cp", "/bin/busybox", root / "bin"], check=True)
         for name in ("sh", "seq", "cat", "sleep", "touch"):
             (root / "bin" / name).symlink_to("busybox")
@@ -40,16 +41,16 @@ def running(cluster: Cluster, name: str, script: str) -> Iterator[subprocess.Pop
     command = [cluster.programs / "godwit", *words]
     with subprocess.Popen(command, env=cluster.environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE) as run:
         try:
-            eventually("its start", lambda: cluster.godwit("job", "logs", name, "--tail", 1))
+            eventually("its start", lambda: cluster.godwit("job", "logs", name, "--tail", 1, "--output", "json"))
             yield run
         finally:
             run.send_signal(signal.SIGKILL)
 
 
-def expect_printed(run: subprocess.Popen[bytes], wanted: bytes, begun: bytes = b"") -> bytes:
+def expect_printed(run: subprocess.Popen[bytes], wanted: bytes) -> bytes:
     output, errors = run.communicate(timeout=200)
     expect_equal(f"the exit status after {errors[-500:]!r}", run.returncode, 0)
-    expect(begun + output == wanted, f"it printed {len(begun + output)} bytes for {len(wanted)}")
+    expect(output == wanted, f"it printed {len(output)} bytes for {len(wanted)}")
     return errors
 
 
@@ -65,7 +66,7 @@ def slow_reader(cluster: Cluster) -> None:
         node = cluster.nodes[node_of(cluster, "binary")]
         node.kill()
         node.start()
-        errors = expect_printed(run, random.Random(1).randbytes(3_000_000) + b"x" * 100_000)
+        errors = expect_printed(run, DATA)
         lines = [line for line in errors.splitlines() if not line.startswith(b"godwit: ")]
         expect(lines == NUMBERS.splitlines()[:1000], "its standard error is wrong")
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import ADMINISTRATOR, Cluster
-from expectations import eventually, expect
+from expectations import eventually, expect, note
 from isolation.tenants import FIRST_ID, HERE, THERE, Job, enrol, image, oci_image
 
 COUNT = "exec 3>>/v/count; i=0; while :; do i=$((i+1)); echo $i >&3; sleep 0.1; done"
