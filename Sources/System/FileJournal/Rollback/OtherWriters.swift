@@ -30,7 +30,7 @@ package enum OtherWriters: Equatable, Sendable {
         var written = JobFiles()
         for member in members {
             let segments =
-                mount.sharedFolder.map { segments(of: member, in: $0) } ?? segments(of: member, beside: mount)
+                mount.sharedFolder.map { Self.segments(of: member, in: $0) } ?? Self.segments(of: member, beside: mount)
             for record in segments.flatMap(\.records) { written.update(from: record) }
         }
         return Set(written.files.keys)
