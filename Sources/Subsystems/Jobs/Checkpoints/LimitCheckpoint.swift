@@ -59,7 +59,9 @@ struct LimitCheckpoint: Equatable {
     mutating func advance(_ record: JobRecord, isPossible: Bool, memory: ByteCount, now: Timestamp) {
         guard let firstSignal, phase != .over else { return }
         // A program needs the time between its warning and the limit, so this checkpoint begins early.
-        let dueTime = firstSignal - (firstSignal == limit?.end ? .zero : Self.time(for: memory, at: 100, plus: 2))
+        let share = (record.specification.scheduling.timeLimit ?? .zero) / 60
+        let lead = Self.time(for: memory, at: 100, plus: 2) + min(.seconds(30), share)
+        let dueTime = firstSignal - (firstSignal == limit?.end ? .zero : lead)
         if now + Self.margin >= firstSignal + delay || isFinished(record, dueTime, memory: memory, now: now) {
             phase = .over
         } else if !isPossible {
