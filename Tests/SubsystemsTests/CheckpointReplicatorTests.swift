@@ -464,6 +464,16 @@ struct CheckpointReplicatorTests {
                 return try await agents[0].replica.propose(cancel).acceptance != nil
             }
             try await ClusterBench.until {
+                let isKept = await agents[0].replica.state.job(job)?.keepsCheckpoint == true
+                return isKept && agents.allSatisfy { $0.images.generations(of: job) == [last.rawValue] }
+            }
+            try await ClusterBench.until {
+                let time = WallClock.now()
+                let removal = CheckpointRemoval(job: job, generation: last, isForced: true, by: Bench.user, time: time)
+                _ = try await agents[0].replica.propose(.checkpoint(.removeCheckpoint(removal)))
+                return await agents[0].replica.state.job(job)?.keepsCheckpoint != true
+            }
+            try await ClusterBench.until {
                 let isEmpty = agents.allSatisfy { $0.images.generations(of: job).isEmpty }
                 return await agents[0].replica.state.job(job)?.catalog.isEmpty == true && isEmpty
             }
