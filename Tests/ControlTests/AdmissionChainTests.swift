@@ -40,8 +40,8 @@ struct AdmissionChainTests {
         }
     }
 
-    @Test func `An import is refused when no node offers the job's network`() async throws {
-        let text = ControlBench.job("probe", "hostNetwork: true")
+    @Test func `An import is refused when no node offers the job's devices`() async throws {
+        let text = ControlBench.job("probe", "devices: [example.org/nic=all]")
         let job = try DocumentReader().jobSpecification(Array(text.utf8), name: "job.yaml", baseFolder: "/")
         try await ControlBench.with { control in
             let failure = await #expect(throws: RPCFailure.self) {
