@@ -23,20 +23,26 @@ final class FileEvents {
     private let jobGroup: OpenFile
     private let foreignGroup: OpenFile
     private let accessGroup: OpenFile
+    private let queue: OpenQueue?
+    /// The event that is being handled, if it comes from the queue and so may describe an earlier state of its file.
+    private(set) var queuedEvent: OpenQueue.Item?
     private var holdsAccesses = false
     private let user: FileCredentials?
     private var buffer = [godwit_file_event](repeating: godwit_file_event(), count: Int(GODWIT_EVENT_BATCH))
 
     /// Creates the groups, which requires root.
-    init(user: FileCredentials?) throws {
+    init(user: FileCredentials?, isOnNetwork: Bool) throws {
         self.user = user
         jobGroup = try Self.makeGroup(godwit_fanotify_create)
         foreignGroup = try Self.makeGroup(godwit_fanotify_create)
         // The kernel refuses to report accesses and the opens of folders in one group.
         accessGroup = try Self.makeGroup(godwit_fanotify_create)
+        queue = isOnNetwork ? try OpenQueue(group: jobGroup, user: user) : nil
     }
 
-    var descriptors: [Int32] { [jobGroup.descriptor, foreignGroup.descriptor, accessGroup.descriptor] }
+    var descriptors: [Int32] {
+        [(queue?.wakeUps ?? jobGroup).descriptor, foreignGroup.descriptor, accessGroup.descriptor]
+    }
 
     /// Starts reporting file accesses through a container's mount.
     func watch(mount: OpenFile, reportsCloses: Bool) throws {
@@ -58,6 +64,9 @@ final class FileEvents {
         _ = try? user.withCredentials { godwit_fanotify_pass_accesses(accessGroup.descriptor, file.descriptor) }
     }
 
+    /// Runs `save` for the current open, unless that has had to proceed and may have changed the file.
+    func saving(_ save: () -> Void) { if let queue { queue.saving(for: queuedEvent, save) } else { save() } }
+
     func holdAccessesAgain() { if holdsAccesses { godwit_fanotify_forget_files(accessGroup.descriptor) } }
 
     /// Starts or stops reporting writes to a file through this machine's other mounts; returns false on failure.
@@ -72,6 +81,16 @@ final class FileEvents {
     /// `handle` receives a nil file if events were lost. Returns whether any event was read.
     @discardableResult
     func read(from group: Int32, _ handle: (Event, OpenFile?) -> Void) -> Bool {
+        if let queue, group == queue.wakeUps.descriptor {
+            let items = queue.take()
+            for item in items {
+                queuedEvent = item
+                handle(item.isOpen ? .opening(flags: item.flags) : .closed, item.file)
+                queue.allow(item)
+            }
+            queuedEvent = nil
+            return !items.isEmpty
+        }
         // The kernel opens each file with the reader's credentials, and NFS may deny root access.
         let count = (try? user.withCredentials { unsafe godwit_fanotify_read(group, &buffer) }) ?? 0
         guard count > 0 else { return false }

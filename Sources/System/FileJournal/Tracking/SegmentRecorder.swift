@@ -145,7 +145,7 @@ final class SegmentRecorder {
     /// The call may have created the file, but has not truncated it yet. Returns whether the file is so large that it
     /// has no copy.
     func handleOpen(_ file: OpenFile, at path: MountPath, flags: Int32?) -> Bool {
-        guard listings.firstVersions.count + createdFiles.count < Limit.paths, let entry = metadata(file) else {
+        guard listings.firstVersions.count + createdFiles.count < Limit.paths, let entry = reportedEntry(file) else {
             recordGap()
             return false
         }
@@ -188,7 +188,7 @@ final class SegmentRecorder {
     func worksIn(_ folder: FileID) -> Bool { workFolders.contains(folder) }
 
     func handleClose(_ file: OpenFile) {
-        guard let entry = metadata(file) else { return }
+        guard let entry = reportedEntry(file) else { return }
         sessions?.close(entry.version, at: MonotonicClock.nanoseconds())
     }
 
@@ -228,6 +228,9 @@ final class SegmentRecorder {
         try? sessions == nil ? file.entry(name) : tree.asUser { try file.entry(name) }
     }
 
+    /// The metadata that the file of an event had when the event was read.
+    private func reportedEntry(_ file: OpenFile) -> FileEntry? { events?.queuedEvent?.entry ?? metadata(file) }
+
     private func isNew(_ entry: FileEntry) -> Bool {
         guard entry.size == 0, jobFiles.files[entry.id] == nil else { return false }
         if names?.lastMade == entry.id { return true }
@@ -242,20 +245,30 @@ final class SegmentRecorder {
         guard let access else {
             guard earlier == nil, readFiles.insert(id).inserted else { return }
             add(.read(id))
+            if tree.mayRead(entry, at: path) { content.protect(file, as: entry.version) }
             // Jobs often write results beside their inputs, so list the folder before the first result appears.
             if let folder = path.parent, listings.firstVersions.count < Limit.inputListings { list(folder) }
-            if tree.mayRead(entry, at: path) { content.protect(file, as: entry.version) }
             return
         }
         if earlier == nil, events?.setWatched(file, true) != true { add(.unwatched(id)) }
         if let earlier, earlier >= access { return }
         writes[id] = access
         add(.writes(path, entry.version, access))
+        let isWanted = !createdFiles.contains(id) && tree.mayRead(entry, at: path)
+        func saveContent() {
+            if isWanted { save(file, entry, for: access, isFirstWrite: earlier == nil) }
+            // The open may proceed from here on.
+            if sessions != nil { writer.flush() }
+        }
+        if let events { events.saving(saveContent) } else { saveContent() }
+        // This comes last, because on a network file system it may have to wait until the open has proceeded.
         if let folder = path.parent { addWorkFolder(folder) }
-        guard !createdFiles.contains(id), tree.mayRead(entry, at: path) else { return }
+    }
+
+    private func save(_ file: OpenFile, _ entry: FileEntry, for access: WriteAccess, isFirstWrite: Bool) {
         // A file that has only grown still begins with its first version.
-        guard earlier == nil else {
-            if access > .extends, let first = listings.firstVersions[id] { content.saveIfIntact(file, as: first) }
+        guard isFirstWrite else {
+            if access > .extends, let first = listings.firstVersions[entry.id] { content.saveIfIntact(file, as: first) }
             return
         }
         if access <= .extends {

@@ -77,7 +77,8 @@ package final class TrackerProcess {
             mounts.append(tracked)
         }
         // Switching credentials for each event is slow, so it is done only where root may be refused.
-        events = try? FileEvents(user: mounts.filter(\.tree.mayRefuseRoot).compactMap(\.tree.user).first)
+        let user = mounts.filter(\.tree.mayRefuseRoot).compactMap(\.tree.user).first
+        events = try? FileEvents(user: user, isOnNetwork: mounts.contains(where: \.tree.isNetwork))
     }
 
     private var recorders: [SegmentRecorder] { mounts.compactMap(\.recorder) }
@@ -149,7 +150,7 @@ package final class TrackerProcess {
         processes.noteActivity()
         // The journal must have the earlier renames before it has this path.
         for mount in mounts { _ = mount.recorder?.names?.drain(processes) }
-        guard let (index, path) = file.path.flatMap(locate) else {
+        guard let (index, path) = (events?.queuedEvent?.path ?? file.path).flatMap(locate) else {
             recordGap()
             return false
         }
