@@ -29,7 +29,7 @@ import Testing
             "append-rewrite-old", "a-plus", "a-plus-old", "a-plus-large", "a-plus-many", "rotate", "truncate-path",
             "remove-tree", "remove-unread", "rename-folder", "replace-folder", "invert-folders", "swap", "hard-link",
             "relink", "chmod", "sed", "folder-to-file", "keep-time", "unnamed-file", "tar", "odd-names", "openat2",
-            "brief-children",
+            "brief-children", "burst",
         ]
     )
     func undoes(kind: String) async throws {
@@ -41,6 +41,7 @@ import Testing
         try await job.outside(Self.neighbour)
         let changed = split(try await job.snapshot())
         try #require(changed.own != before.own)
+        try await job.run("kill -KILL $COPROC_PID; wait")
         try await job.crash()
         let rollback = try job.compare(otherWriters: kind.count.isMultiple(of: 2) ? .unknown : .jobs([]))
         if kind == "truncate-path", !TrackedShell.kernelHoldsTruncations {
@@ -82,6 +83,19 @@ import Testing
         #expect(job.relative(rollback.uncertainPaths).sorted() == step.doubts)
         #expect(try rollback.apply().failed == [])
         #expect(try await job.outside(listing) == names)
+    }
+
+    @Test("after a lost node, the user's edits of other files in the job's folder are no doubt")
+    func editsAfterLostNode() async throws {
+        let job = try await TrackedShell(survives: true, prepared: "seq 99 >notes; seq 99 >script")
+        try await job.checkpoint()
+        try await job.run("mkdir out; echo 1 >out/tmp; mv out/tmp result")
+        try await job.outside("touch marker; mkdir theirs")
+        try await job.crash(losingNode: true)
+        try await job.outside("echo 1 >notes; sed -i 1d script; echo 1 >new")
+        let rollback = try job.compare()
+        #expect(rollback.uncertainPaths == [])
+        #expect(job.relative(try rollback.apply().changed) == ["out/", "result"])
     }
 
     @Test("a file that somebody else has made since the checkpoint, and the job has deleted, is a doubt")

@@ -79,9 +79,9 @@ final class TrackedShell {
         }
     }
 
-    /// Every path with its type and mode, and each file's owner, time and hash.
+    /// Every path with its type and mode, and each file's owner, link count, time and hash.
     func snapshot() async throws -> String {
-        try await outside("find . -printf '%p %y %m %l\\n' -type f -printf '%p %U %T@\\n' -exec cksum {} + | sort")
+        try await outside("find . -printf '%p %y %m %l\\n' -type f -printf '%p %U %n %T@\\n' -exec cksum {} + | sort")
     }
 
     func checkpoint() async throws {

@@ -99,6 +99,12 @@ struct Attribution {
 
     // MARK: Content
 
+    /// Whether a file has content from after the checkpoint that the job cannot have written.
+    func isWrittenByOther(_ entry: FileEntry) -> Bool {
+        history.isComplete && entry.kind == .file && entry.size > 0 && entry.version.modified > history.startTime
+            && history.writes[entry.id] == nil
+    }
+
     func isKnownShared(_ entry: FileEntry) -> Bool {
         history.writtenByOthers.contains(entry.id) || history.closedSizes[entry.id] ?? entry.size != entry.size
             || history.endTime.map { entry.version.modified > $0 &+ now.clockTolerance } ?? false

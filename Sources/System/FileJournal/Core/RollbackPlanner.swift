@@ -69,7 +69,10 @@ struct RollbackPlanner {
     private mutating func bringBack(_ old: FileEntry, to name: EntryName) {
         let author = attribution.author(of: name)
         guard author == .job else {
-            let mayBeOwn = author == .unknown && (attribution.mayBeOwn(name) || history.inputs.contains(old.id))
+            // An editor replaces a file with one that it has written.
+            let isEdited = tree.changes[name] == nil && now.entries[name].map(attribution.isWrittenByOther) == true
+            let mayBeOwn =
+                author == .unknown && !isEdited && (attribution.mayBeOwn(name) || history.inputs.contains(old.id))
             if mayBeOwn || attribution.isUsed(old) { markUncertain(name) }
             return
         }
@@ -112,7 +115,7 @@ struct RollbackPlanner {
         guard old.kind == .file else { return }
         var isChanged = !old.version.hasSameSizeAndTime(current.version)
         guard let access = attribution.access(to: old.id) else {
-            let mayBeTruncated = current.size < old.size && !history.isWatched && attribution.mayBeOwn(name)
+            let mayBeTruncated = current.size < old.size && !history.isWatched && history.inputs.contains(old.id)
             if isChanged, mayBeTruncated || !history.isComplete || history.isUsedByJob(old.id) { markUncertain(name) }
             return
         }

@@ -10,7 +10,9 @@ final class RollbackBackup {
     private let mount: TrackedMount
     private let name: String
     private var backupTree: MountTree?
-    private var folders: Set<MountPath> = [.top]
+    /// The folder in the backup for each folder of the mount.
+    private var folders: [MountPath: MountPath] = [.top: .top]
+    private var collisions = 0
     let isInMount: Bool
 
     init(for mount: TrackedMount, bytes: Int64) {
@@ -31,7 +33,8 @@ final class RollbackBackup {
         let file = try mount.tree.open(path, id: entry.id)
         if entry.size > 0 {
             // A rename fails between file systems, and into a folder that the job's user cannot access.
-            if (try? mount.tree.move(path, to: path, in: folder(for: path))) != nil { return }
+            let (tree, target) = try place(for: path)
+            if (try? mount.tree.move(path, to: target, in: tree)) != nil { return }
             try copy(file, at: path, from: 0)
         }
         try mount.tree.remove(path)
@@ -41,11 +44,7 @@ final class RollbackBackup {
     func copy(_ file: OpenFile, at path: MountPath, from offset: Int64) throws {
         let count = try file.entry().size - offset
         guard count > 0 else { return }
-        let tree = try folder(for: path)
-        var target = path
-        if try offset > 0 || tree.entry(path) != nil {
-            target = (path.parent ?? .top).appending(path.name.prefix(200) + ".from-byte-\(offset)".utf8)
-        }
+        let (tree, target) = try place(for: path, suffix: offset > 0 ? ".from-byte-\(offset)" : "")
         let backupFile = try tree.createFile(target)
         try file.copy(count, from: offset, to: backupFile)
         try backupFile.synchronize()
@@ -54,15 +53,26 @@ final class RollbackBackup {
     private var localPath: String { "\(mount.journals.store.backupFolder)/\(name)" }
     private var sharedPath: String? { mount.sharedFolder.map { "\($0)/set-aside-\(name)" } }
 
-    /// Creates a path's parent folders in the backup, and returns the backup's tree.
-    private func folder(for path: MountPath) throws -> MountTree {
+    /// Creates a path's parent folders in the backup, and returns the backup's tree with a free path for the file.
+    private func place(for path: MountPath, suffix: String = "") throws -> (tree: MountTree, path: MountPath) {
         let tree = try backupTree ?? create()
         backupTree = tree
-        for folder in path.ancestors.reversed() where folders.insert(folder).inserted {
-            try tree.createFolder(folder)
-            try makeWorldWritable(folder, in: tree)
+        // One path can name several things in turn, while the rollback renames folders.
+        func freePath(_ path: MountPath, _ suffix: String) throws -> MountPath {
+            let parent = path.parent.flatMap { folders[$0] } ?? .top
+            let stem = Array(path.name.prefix(200)) + suffix.utf8
+            let wanted = parent.appending(suffix.isEmpty ? path.name : stem)
+            guard try tree.entry(wanted) != nil else { return wanted }
+            collisions += 1
+            return parent.appending(stem + ".other-\(collisions)".utf8)
         }
-        return tree
+        for folder in path.ancestors.reversed() where folders[folder] == nil {
+            let target = try freePath(folder, "")
+            try tree.createFolder(target)
+            try makeWorldWritable(target, in: tree)
+            folders[folder] = target
+        }
+        return (tree, try freePath(path, suffix))
     }
 
     private func create() throws -> MountTree {

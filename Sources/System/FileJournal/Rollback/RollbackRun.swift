@@ -82,7 +82,8 @@ struct RollbackRun {
         if scanned.kind != .folder { try requireUnchanged(entry, since: scanned) }
         try recordName(name, .changed, 0)
         do {
-            if entry.kind == .file {
+            // A further name of an older file is only removed, since it would stay a second link in the backup.
+            if entry.kind == .file, history.tree.names[entry.id] == nil {
                 try backup.move(path, entry)
             } else {
                 try tree.remove(path, isFolder: scanned.kind == .folder)

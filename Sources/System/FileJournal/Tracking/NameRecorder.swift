@@ -22,6 +22,7 @@ final class NameRecorder {
     private var isInMount: [FileID: Bool] = [:]
     /// The folders in which the job has changed names during this pass.
     private var changedFolders: [FileID: OpenFile] = [:]
+    private var lastFolder: (id: FileID, file: OpenFile)?
     /// For each process, its rename to a name that was never recorded, and whether a link count has changed since.
     private var blindRenames: [Int32: (name: EntryName, hasUnlinked: Bool)] = [:]
 
@@ -51,6 +52,7 @@ final class NameRecorder {
         for (name, hasUnlinked) in blindRenames.values where hasUnlinked { add(.replaced(name), by: .job) }
         blindRenames = [:]
         isInMount = [:]
+        lastFolder = nil
     }
 
     private func handle(_ event: godwit_name_event, _ processes: JobProcesses) {
@@ -64,9 +66,10 @@ final class NameRecorder {
         let isKnown = listings.knows(event.folder) || placed.contains(event.folder)
         guard isKnown || author != .other else { return }
         if event.is_folder, event.is_removed { listings.forgetPaths() }
-        var folder = changedFolders[event.folder]
+        var folder = lastFolder?.id == event.folder ? lastFolder?.file : changedFolders[event.folder]
         if author != .other, isInMount[event.folder] != false {
             folder = folder ?? events.open(handleAt: event.folder_handle)
+            lastFolder = folder.map { (event.folder, $0) }
             // The deletion of an unknown folder shows in the folder above it.
             isInMount[event.folder] = isInMount[event.folder] ?? folder.map(events.contains) ?? isKnown
         }
@@ -108,11 +111,18 @@ final class NameRecorder {
         var change = event.is_created ? NameChange.made : event.is_moved_in ? .movedIn : .changed
         if event.is_removed && change != .changed || event.is_created && event.is_moved_in {
             // The kernel has merged several events, and their order is lost.
-            change = isRecorded || id == 0 ? .movedIn : .changed
-        } else if change == .movedIn, !isRecorded {
+            change = isRecorded || id == 0 || isNew(folder, event.folder) ? .movedIn : .changed
+        } else if change == .movedIn, !isRecorded, !isNew(folder, event.folder) {
             if events.coversFileSystem { blindRenames[event.process] = (name, false) } else { change = .changed }
         }
         add(.named(name, change, id, by: .job), by: .job)
+    }
+
+    /// Whether a folder is newer than the segment, so that its names cannot have been in use before their events.
+    private func isNew(_ folder: OpenFile?, _ id: FileID) -> Bool {
+        guard listings.firstVersions[id] == nil else { return false }
+        return placed.contains(id)
+            || folder.flatMap { recorder.metadata($0) }?.birthTime ?? 0 > recorder.writer.startTime
     }
 
     /// Finds out whether a rename has replaced something, which shows only as the change of a link count just after it.

@@ -4,9 +4,11 @@
 `file_operations.py prepare` makes the files that the program finds, and `list` prints the kinds.
 """
 
+import contextlib
 import ctypes
 import mmap
 import os
+import random
 import shutil
 import signal
 import sqlite3
@@ -120,6 +122,26 @@ def in_brief_children() -> None:
         os.wait()
 
 
+def burst() -> None:
+    """Changes a few names faster than their events are read, so that the kernel merges them. Many attempts fail."""
+    choose = random.Random(os.environ.get("SEED", "1")).choice
+    names = ["a", "b", "old", "deep", "mydir"]
+    actions = [
+        *[os.rename] * 4,
+        lambda path, _: os.mkdir(path),
+        lambda path, _: os.rmdir(path),
+        lambda path, _: os.remove(path),
+        lambda path, _: os.symlink("/nowhere/x", path),
+        lambda path, _: os.chmod(path, choose([0o700, 0o750])),
+        lambda path, other: os.link(path, other, follow_symlinks=False),
+        lambda path, other: write(path, other, choose(["w", "a"])),
+    ]
+    for _ in range(choose([100, 300, 1000])):
+        paths = ["/".join(choose(names) for _ in range(choose([1, 2, 2, 3]))) for _ in range(2)]
+        with contextlib.suppress(OSError):
+            choose(actions)(*paths)
+
+
 def rename(*names: str) -> None:
     for source, target in zip(names[::2], names[1::2], strict=True):
         os.rename(source, target)
@@ -167,6 +189,7 @@ KINDS = {
     "odd-names": once(lambda: write("a\nb \x1b[2J", "x"), lambda: write(b"caf\xe9", "x")),
     "openat2": once(open_with_openat2),
     "brief-children": once(in_brief_children),
+    "burst": once(burst),
 }
 
 
