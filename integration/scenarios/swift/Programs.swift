@@ -15,6 +15,16 @@ struct RecoveredFiles: ProgramScenario {
     static let module = "few"
 }
 
+/// Each kind of change to files, beside another writer.
+struct FileOperations: ProgramScenario {
+    static let name = "FileOperations"
+    static let promise = "a restore undoes each kind of change that the job has made to its files, and nobody else's"
+    static let module = "operations"
+    static let nodes = ["north3"]
+    static let isLong = true
+    static let timeLimit = Duration.seconds(1200)
+}
+
 /// Every program in every place under every fault; the stage `programs` installs them.
 struct RecoveredPrograms: ProgramScenario {
     static let name = "RecoveredPrograms"

@@ -28,6 +28,9 @@ class Writer:
         name = f"files-{secrets.token_hex(2)}"
         home = f"{homes}/{name}"
         storage = storage or f"own /srv/own-volumes --node {node.name}"
+        # NFS names the process of a rename only since Linux 6.8, and before that the result would be in doubt.
+        kernel = tuple(int(number) for number in node.run("uname -r").split(".")[:2])
+        only_writes = "yes" if homes.startswith("/mnt/") and kernel < (6, 8) else ""
         self.node = node
         self.home = home
         for each in setting.nodes:
@@ -37,7 +40,8 @@ class Writer:
         node.run(
             f"mkdir -p /srv/own-volumes; test -d {homes} || mkdir -m 1777 {homes}; "
             f"{AS_USER} mkdir -p -m 700 {home}/{{data,undisturbed,second}}; "
-            f"UNDISTURBED=1 {AS_USER} busybox sh {ROOTFS}/writer {home}/{{undisturbed,second}}; "
+            f"UNDISTURBED=1 ONLY_WRITES={only_writes} "
+            f"{AS_USER} busybox sh {ROOTFS}/writer {home}/{{undisturbed,second}}; "
             f"godwit access paths add {home} --user ada --writable; "
             f"godwit volume storage set {storage} --user-limit 1GiB; "
             f"{node.godwit('ada')} volume create {name} --storage {storage.split()[0]} --quota 64MiB"
@@ -51,6 +55,7 @@ class Writer:
             user="ada",
             image={"rootfs": ROOTFS},
             command=["sh", "/writer", "/data", "/volume"],
+            env={"ONLY_WRITES": only_writes},
             mounts=[{"source": f"{home}/data", "target": "/data"}],
             volumes=[{"name": name, "to": "/volume"}],
         )
