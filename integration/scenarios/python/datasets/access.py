@@ -4,7 +4,7 @@ from cluster import ADMINISTRATOR, Cluster
 from datasets.catalog import HOLD, MARKER, User
 from datasets.content import restricted
 from datasets.provenance import COPY, into, shared, states
-from expectations import eventually, expect
+from expectations import expect
 
 
 def grants(cluster: Cluster) -> None:
