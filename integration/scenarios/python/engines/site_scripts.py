@@ -106,7 +106,8 @@ def default_root_folder(cluster: Cluster) -> None:
 def kill_stops_the_script(cluster: Cluster) -> None:
     """A script is stopped after an OOM kill in a pipeline, and runs its trap; one that opts out completes."""
     shell = Shell(cluster)
-    job = shell.submit("--mem 60", f"trap 'touch cleaned; exit 0' TERM; {OUTGROW} | cat; sleep 600 & wait")
+    (shell.folder / "outgrow").write_text(OUTGROW)
+    job = shell.submit("--mem 60", 'trap "touch cleaned; exit 0" TERM; sh outgrow | cat; sleep 600 & wait')
     shell.await_state(job, "OUT_OF_MEMORY")
     expect((shell.folder / "cleaned").exists(), "the script's trap has not run")
     (shell.folder / "tolerant").write_text(f"#!/bin/sh\n#GODWIT failOnOOM=false\n{OUTGROW} | cat; sleep 4\n")

@@ -139,10 +139,7 @@ def function_call(cluster: Cluster) -> None:
 
 
 def executor(cluster: Cluster) -> None:
-    """Futures have the results and exceptions of a project's functions and of lambdas, and cancel their jobs.
-
-    A call that raises is a failed job, and uses its retries.
-    """
+    """Futures have the results and exceptions of functions and lambdas, use retries, and cancel their jobs."""
     serve_python_base(cluster)
     laptop = laptop_of(cluster)
     module = "import os\ndef place(n): return n, os.getcwd()\n"
