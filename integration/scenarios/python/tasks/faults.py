@@ -174,7 +174,7 @@ def lost_block(cluster: Cluster) -> None:
     eventually("the end of the array", lambda: "endedUnixSeconds" in array.show()["job"], 240, 0.5)
     node.start()
     shown = array.show()
-    expect("resultInDoubt" in json.dumps(shown.get("failedTasks")), f"no task is in doubt: {shown['job']['counts']}")
+    expect("in doubt" in json.dumps(shown.get("failedTasks")), f"no task is in doubt: {shown['job']['counts']}")
     expect(len(set(array.runs())) == len(array.runs()), "tasks ran twice")
 
 
