@@ -7,7 +7,7 @@ package enum JobQueries {
     /// The queries that the leader must answer.
     package static let all: [any StateQuery.Type] = [
         OtherWritersQuery.self, OtherMountsQuery.self, AddressBlockerQuery.self, SiteAgentsQuery.self, VolumeQuery.self,
-        VolumeFoldersQuery.self, MachineDiskQuery.self,
+        VolumeFoldersQuery.self, MachineDiskQuery.self, JournaledWritersQuery.self,
     ]
 }
 
@@ -24,6 +24,18 @@ struct OtherWritersQuery: StateQuery {
             return nil
         }
         return jobs
+    }
+}
+
+/// The known ones among the other writers of a job's mounts; nil unless all of them journal the same folders.
+struct JournaledWritersQuery: StateQuery {
+    static let name = "journaledWriters"
+    let job: JobID
+    let since: Timestamp
+
+    func answer(in state: ClusterState, for node: NodeID) -> [String]? {
+        guard let record = state.job(job), record.isReportable(by: node) else { return nil }
+        return state.journaledWriters(beside: record, since: since)
     }
 }
 

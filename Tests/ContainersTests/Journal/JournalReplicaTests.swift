@@ -104,6 +104,70 @@ import Testing
         #expect(uncertainPaths == (neighbour == "idle" ? [] : ["log"]))
     }
 
+    @Test(
+        "a task's own file is put back, and a log that a sibling has written is not, also after that sibling's end",
+        arguments: [false, true],
+        [false, true]
+    )
+    func siblings(hasEnded: Bool, isListed: Bool) async throws {
+        let job = try await TrackedShell(survives: true)
+        try await job.run("echo 1 >>shared")
+        try await job.outside("cd ../.godwit-journals-0; cp -a job.* sibling.0")
+        try await job.run("echo 1 >>own")
+        try await job.checkpoint()
+        try await job.run("echo 2 >>own; echo 2 >>shared")
+        if hasEnded { try replica(of: job).store.remove(job: "sibling") }
+        #expect(try replica(of: job).store.replicas(of: "sibling").isEmpty == hasEnded)
+        try await loseNode(of: job)
+        let rollback = try job.compare(otherWriters: .journaled(including: isListed ? ["sibling"] : []))
+        #expect(job.relative(rollback.uncertainPaths) == ["shared"])
+        #expect(job.relative(try rollback.apply().changed) == ["own"])
+        #expect(try await job.outside("cat own shared") == "1\n1\n2\n")
+    }
+
+    @Test(
+        "a sibling without a whole replica may have written any log",
+        arguments: ["rm -r sibling.0", "rm */1.1.ahead"]
+    )
+    func unknownSibling(damage: String) async throws {
+        let job = try await TrackedShell(survives: true)
+        try await job.outside("cd ../.godwit-journals-0; cp -a job.* sibling.0")
+        try await job.run("echo 1 >>own")
+        try await job.checkpoint()
+        try await job.run("echo 2 >>own")
+        try await job.outside("cd ../.godwit-journals-0; " + damage)
+        try replica(of: job).store.remove(job: "sibling")
+        try await loseNode(of: job)
+        #expect(
+            job.relative(try job.compare(otherWriters: .journaled(including: ["sibling"])).uncertainPaths) == ["own"]
+        )
+    }
+
+    @Test("the list of an ended job's files stays as long as an older replica")
+    func ledgerLifetime() async throws {
+        let job = try await TrackedShell(survives: true)
+        try await job.outside("cd ../.godwit-journals-0; cp -a job.* sibling.0")
+        let store = try replica(of: job).store
+        try store.remove(job: "sibling")
+        for (age, count) in [(4, "1\n"), (2, "0\n")] {
+            try await job.outside(
+                "cd ../.godwit-journals-0; touch -d '3 days ago' ended/*; touch -d '\(age) days ago' job.*/.gitignore"
+            )
+            store.expireLedger(at: WallClock.now())
+            #expect(try await job.outside("ls ../.godwit-journals-0/ended | wc -l") == count)
+        }
+        try await job.crash()
+        try job.store["job"].remove()
+        #expect(try await job.outside("ls -A .. | grep -c godwit-journals") == "0\n")
+    }
+
+    @Test("a summary that was cut off is not read, and spoils no other")
+    func summaryText() {
+        let summaries = [[1, .max], [], nil].map { WriteSummary(job: "a", folder: "f", endTime: 7, keys: $0) }
+        let text = String(summaries[0].line.dropLast(3)) + summaries.map(\.line).joined()
+        #expect(WriteSummary.parse(Array(text.utf8)) == summaries)
+    }
+
     @Test("content that the job only reads elsewhere is not replicated")
     func sparesInputs() async throws {
         let job = try await TrackedShell(survives: true, prepared: "mkdir lib; seq 9999 >lib/module")

@@ -154,13 +154,25 @@ import Replication
             incarnation: plan.key.incarnation.rawValue,
             unusedIncarnation: record.lastIncarnation?.rawValue
         )
-        let query = OtherWritersQuery(job: record.id, since: time)
-        let neighbours =
-            (try? await context.replica.answer(query, for: context.node)).map(OtherWriters.jobs) ?? .unknown
+        let neighbours = await otherWriters(since: time)
         let members = await context.newestState.otherMembers(of: record)
         return try await tryOnThread {
             try mounts.map { try MountRollback($0, to: point, otherWriters: neighbours, members: members) }
         }
+    }
+
+    private func otherWriters(since time: Timestamp) async -> OtherWriters {
+        let listed = try? await context.replica.answer(
+            OtherWritersQuery(job: record.id, since: time),
+            for: context.node
+        )
+        // A volume's journals are read by their jobs' names.
+        if let listed, listed.isEmpty || !record.writtenVolumes.isEmpty { return .jobs(listed) }
+        let query = JournaledWritersQuery(job: record.id, since: time)
+        if let known = try? await context.replica.answer(query, for: context.node) {
+            return .journaled(including: known)
+        }
+        return listed.map(OtherWriters.jobs) ?? .unknown
     }
 
     private static func findings(of rollbacks: [MountRollback]) -> FileFindings {

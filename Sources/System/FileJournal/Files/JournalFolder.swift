@@ -45,7 +45,10 @@ package struct JournalFolder: Sendable, Codable {
     func clear() throws {
         for id in ids { try remove(id) }
         InputLinks(of: self)?.remove()
-        if let replica { replica.remove(files: replica.ids.flatMap(\.fileNames)) }
+        guard let replica else { return }
+        // What the earlier attempt wrote may have been kept.
+        try? WriteLedger(store: replica.store).add(replica)
+        replica.remove(files: replica.ids.flatMap(\.fileNames))
     }
 
     /// Deletes this node's copies of a segment.

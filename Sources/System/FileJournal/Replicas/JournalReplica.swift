@@ -23,6 +23,16 @@ struct JournalReplica: Sendable, Codable {
 
     var exists: Bool { (try? open()) != nil }
 
+    var job: String { name.split(separator: ".").dropLast().joined(separator: ".") }
+
+    /// When it was created, by the file system's clock.
+    var creationTime: Int64? { (try? open().entry(Self.path(".gitignore")))?.version.modified }
+
+    /// The ``folderTag(for:)`` of each folder that a node has signed for.
+    var folderTags: Set<String> {
+        Set(names.filter { $0.hasPrefix("seen-") }.map { String($0.dropFirst("seen-".count).prefix { $0 != "-" }) })
+    }
+
     var ids: [SegmentID] { Set(names.compactMap(SegmentID.of)).sorted() }
 
     func open(creating: Bool = false) throws -> MountTree {
@@ -69,7 +79,14 @@ struct JournalReplica: Sendable, Codable {
         for name in names { try? tree.remove(Self.path(name)) }
     }
 
-    func remove() throws { try store.remove(replica: folder) }
+    /// Deletes the replica, but only its saved content if the ledger cannot say which files the job has written.
+    func remove() throws {
+        // This comes first, because the ledger may need the space.
+        remove(files: ids.map(\.dataName))
+        guard (try? WriteLedger(store: store).add(self)) != nil else { return }
+        try store.remove(replica: folder)
+        if !store.hasReplica(besides: name) { try? store.remove(replica: Self.path(WriteLedger.name)) }
+    }
 
     static func path(_ name: String) -> MountPath { MountPath.top.appending(name.utf8) }
 
@@ -79,11 +96,13 @@ struct JournalReplica: Sendable, Codable {
         ((try? open().list(.top, limit: 100_000)) ?? []).map { String(decoding: $0.path.name, as: UTF8.self) }
     }
 
-    /// It depends on the way from the store to the source, because a link may lead to another folder on each node.
-    private func signaturePrefix(for source: String) -> String {
+    private func signaturePrefix(for source: String) -> String { "seen-\(folderTag(for: source))-by-" }
+
+    /// Names a folder by the way to it from the store, because a link may lead to another folder on each node.
+    func folderTag(for source: String) -> String {
         let (from, to) = (store.place.split(separator: "/"), source.split(separator: "/"))
         let common = zip(from, to).prefix { $0 == $1 }.count
         let way = "\(from.count - common)/" + to[common...].joined(separator: "/")
-        return "seen-\(String(stableHash(way.utf8), radix: 16))-by-"
+        return String(stableHash(way.utf8), radix: 16)
     }
 }

@@ -9,7 +9,7 @@ internal import LinuxSystem
 package struct ReplicaStore: Sendable, Codable, Hashable {
     /// The beginning of a store's name; the owner's UID follows.
     static let namePrefix = ".godwit-journals-"
-    private static let listingLimit = 100_000
+    static let listingLimit = 100_000
 
     /// The folder that contains the store.
     let place: String
@@ -19,17 +19,27 @@ package struct ReplicaStore: Sendable, Codable, Hashable {
     /// The jobs with a replica that has had no new segment since `time`.
     package func jobs(idleSince time: Timestamp) -> Set<String> {
         let replicas = (try? open().list(.top, limit: Self.listingLimit)) ?? []
-        return Set(replicas.filter { $0.entry.version.modified < time.rawValue }.map { Self.job(of: $0.path) })
+        let idle = replicas.filter { $0.entry.version.modified < time.rawValue }
+        return Set(idle.compactMap { replica(at: $0.path)?.job })
     }
+
+    /// Deletes the lists of written files that no rollback can need any more.
+    package func expireLedger(at now: Timestamp) { WriteLedger(store: self).expire(at: now.rawValue) }
 
     /// Deletes the replicas of a job.
     package func remove(job: String) throws { for replica in replicas(of: job) { try replica.remove() } }
 
     /// A job's replicas, to be read or deleted.
-    func replicas(of job: String) -> [JournalReplica] {
-        ((try? open().list(.top, limit: Self.listingLimit)) ?? []).filter { Self.job(of: $0.path) == job }.map {
-            JournalReplica(store: self, name: String(decoding: $0.path.name, as: UTF8.self), scope: .records)
-        }
+    func replicas(of job: String) -> [JournalReplica] { ((try? replicas()) ?? []).filter { $0.job == job } }
+
+    /// All replicas; throws if the store has more than `limit` entries.
+    func replicas(limit: Int = ReplicaStore.listingLimit) throws -> [JournalReplica] {
+        try open().list(.top, limit: limit).compactMap { replica(at: $0.path) }
+    }
+
+    /// Whether the store may have a further replica; it reads at most three names.
+    func hasReplica(besides name: String) -> Bool {
+        (try? replicas(limit: 2))?.contains { $0.name != name } ?? true
     }
 
     /// Deletes a replica, and the store with its last one.
@@ -66,8 +76,8 @@ package struct ReplicaStore: Sendable, Codable, Hashable {
         MountTree(top: try owner.withCredentials { try OpenFile(place, MountTree.pathOnly | O_DIRECTORY) }, user: owner)
     }
 
-    /// A replica's name is the job's ID, a dot and the mount's key.
-    private static func job(of replica: MountPath) -> String {
-        String(decoding: replica.name, as: UTF8.self).split(separator: ".").dropLast().joined(separator: ".")
+    private func replica(at path: MountPath) -> JournalReplica? {
+        let name = String(decoding: path.name, as: UTF8.self)
+        return name == WriteLedger.name ? nil : JournalReplica(store: self, name: name, scope: .records)
     }
 }

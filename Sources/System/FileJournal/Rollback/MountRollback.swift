@@ -68,7 +68,7 @@ package struct MountRollback: Sendable {
         if !mount.isExempt { try SegmentWriter(.rollback(of: incarnation), in: mount.journal).flush() }
         if !mount.isExempt, let history = Self.history(in: mount.journal, from: point) {
             var scanResult = try mount.tree.scan(for: history)
-            scanResult.writtenByOtherJobs = otherWriters.writtenFiles(in: mount)
+            scanResult.writtenByOtherJobs = otherWriters.writtenFiles(in: mount, for: history, now: scanResult)
             scanResult.linkedFiles = InputLinks(of: mount.journal)?.versions ?? []
             scanResult.writtenByMembers = OtherWriters.filesWritten(byMembers: members, in: mount)
             scanResult.isOnlyForJobs = mount.sharedFolder != nil

@@ -3,14 +3,35 @@ internal import LinuxSystem
 /// The other jobs that have had write access to a mount since a checkpoint.
 package enum OtherWriters: Equatable, Sendable {
     case jobs([String])
+    /// All of them journal the same folders, so the replicas' store knows their files; the listed ones must be found there.
+    case journaled(including: [String])
     /// The jobs are too many to list, or not all of them are known.
     case unknown
 
     /// The files that these jobs have written, according to their journals beside a volume or their replicas.
     ///
     /// Returns nil if a journal is missing or has a gap.
-    func writtenFiles(in mount: TrackedMount) -> Set<FileID>? {
-        guard case .jobs(let jobs) = self else { return nil }
+    func writtenFiles(in mount: TrackedMount, for history: FileHistory, now: MountScan) -> Set<FileID>? {
+        // Otherwise the job's own tracker has seen every other writer.
+        guard !history.isComplete || !history.unwatchedFiles.isEmpty else { return nil }
+        switch self {
+        case .unknown: return nil
+        case .jobs(let jobs): return Self.filesWritten(by: jobs, in: mount)
+        case .journaled(let jobs):
+            guard let own = mount.journal.replica, own.scope == .everything else { return nil }
+            let time = max(0, history.startTime) - now.clockTolerance
+            let ledger = WriteLedger(store: own.store)
+            guard var keys = ledger.keys(besides: own, in: mount.source, since: time, expected: Set(jobs)) else {
+                return nil
+            }
+            for (name, entry) in now.entries where history.isUsedByJob(entry.id) {
+                if let path = now.path(of: name), keys.contains(WriteSummary.key(of: path)) { keys.insert(entry.id) }
+            }
+            return keys
+        }
+    }
+
+    private static func filesWritten(by jobs: [String], in mount: TrackedMount) -> Set<FileID>? {
         var written = JobFiles()
         for job in jobs {
             let segments =

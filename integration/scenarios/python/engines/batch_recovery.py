@@ -106,6 +106,30 @@ def lost_node(cluster: Cluster) -> None:
     expect_equal("the rows", lines(job.shell.folder / "rows"), ALL_ROWS)
 
 
+def lost_task(cluster: Cluster) -> None:
+    """A task's own files are put back after its node is lost, but not a log that an ended sibling has written too."""
+    await_voters(cluster)
+    for log, state in [("log$SLURM_ARRAY_TASK_ID", "COMPLETED"), ("log", "NODE_FAIL")]:
+        shell = Shell(cluster)
+        first = f"echo first >>{log}; until [ -e go ]; do sleep 0.2; done; {ROWS}"
+        second = f"until [ -e next ]; do sleep 0.2; done; echo second >>{log}"
+        array = submit(shell, "-o out%a -a 1-2", f"if [ $SLURM_ARRAY_TASK_ID = 1 ]; then {first}; else {second}; fi")
+        job = Work(shell, f"{array}_1")
+        file = log.replace("$SLURM_ARRAY_TASK_ID", "1")
+        job.await_lines(file, 1)
+        (shell.folder / "next").touch()
+        Work(shell, f"{array}_2").expect_end("COMPLETED")
+        (shell.folder / "go").touch()
+        job.await_lines("rows1", 10)
+        job.lose_node()
+        job.expect_end(state)
+        expect_equal("the log", lines(shell.folder / file), ["first", "second"] if file == "log" else ["first"])
+        if state == "COMPLETED":
+            expect_equal("the rows", lines(shell.folder / "rows1"), ALL_ROWS)
+        cluster.reset()
+        await_voters(cluster)
+
+
 def requeue(cluster: Cluster) -> None:
     """A script that asks to be requeued finds its files."""
     job = interrupted(cluster, "--requeue")
@@ -263,4 +287,4 @@ def r_script(cluster: Cluster) -> None:
 
 
 CHECKS = [killed_container, requeue, no_journal, function_retries, steps_and_arrays, lost_node]
-CHECKS += [time_limit, time_limit_of_tasks, r_script]
+CHECKS += [lost_task, time_limit, time_limit_of_tasks, r_script]

@@ -169,6 +169,7 @@ extension SystemContainerHost: FileRollbackHost {
                 for job in idleJobs.shuffled().prefix(100) where await hasEnded(JobID(rawValue: job)) {
                     await sweep { try store.remove(job: job) }
                 }
+                await onThread { store.expireLedger(at: now) }
             }
             await sweep { try journals.expire(at: now) }
         }
