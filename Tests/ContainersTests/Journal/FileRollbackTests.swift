@@ -186,6 +186,18 @@ import Testing
         #expect(job.relative(rollback.uncertainPaths) == ["both", "unknown"])
     }
 
+    @Test(
+        "a write through a new link to a file that the journal does not know is a doubt",
+        arguments: [":", "rm second"]
+    )
+    func linkToUnknownFile(last: String) async throws {
+        let job = try await TrackedShell(prepared: "mkdir big; cd big; echo 1 >a; seq 5100 | xargs touch")
+        try await job.checkpoint()
+        try await job.run("ln big/a second; echo 2 >>second; " + last)
+        try await job.crash()
+        #expect(job.relative(try job.compare().uncertainPaths).contains("second"))
+    }
+
     @Test("an open file that comes back as a copy is named")
     func renumbered() async throws {
         let job = try await TrackedShell()

@@ -26,6 +26,8 @@ struct FileHistory: Sendable {
     private(set) var createdFiles: [FileID: MountPath] = [:]
     private(set) var writes: [FileID: WriteAccess] = [:]
     private(set) var appendedFiles: Set<FileID> = []
+    /// The names that the job has given to older files and written through, where the original name is unknown.
+    private(set) var writtenLinks: Set<EntryName> = []
     private(set) var copies: [FileVersion: Copy] = [:]
     /// A hash of each version's last bytes, to check later that the file was only appended to.
     private(set) var tailHashes: [FileVersion: UInt64] = [:]
@@ -129,7 +131,9 @@ struct FileHistory: Sendable {
             usedFiles.insert(id)
             // A rollback records its names itself.
             if !segment.id.isRollback { tree.create(id, at: path) }
-        case .writes(_, let version, let access): addWrite(to: version, access, isRollback: segment.id.isRollback)
+        case .writes(let path, let version, let access):
+            if !segment.id.isRollback { noteLink(to: version, at: path) }
+            addWrite(to: version, access, isRollback: segment.id.isRollback)
         case .copied(let version, let offset):
             guard copies[version] == nil, version.size == 0 || version.size <= segment.dataSize - offset else { return }
             copies[version] = Copy(segment: segment.id, offset: offset)
@@ -142,6 +146,14 @@ struct FileHistory: Sendable {
         case .lost: unwatchedFiles.formUnion(writes.keys)
         case .begin, .origin, .resumed, .modified, .open, .linked, .watched, .missedChanges, .clock, .gap, .end: break
         }
+    }
+
+    /// The original name may be in a folder that is not listed, or have another ID, as on many FUSE file systems.
+    private mutating func noteLink(to version: FileVersion, at path: MountPath) {
+        guard version.modified < startTime, tree.names[version.id] == nil, createdFiles[version.id] == nil,
+            tree.namedByJob.contains(version.id)
+        else { return }
+        writtenLinks.insert(tree.name(at: path))
     }
 
     private mutating func addWrite(to version: FileVersion, _ access: WriteAccess, isRollback: Bool) {

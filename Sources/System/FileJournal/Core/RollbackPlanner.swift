@@ -214,6 +214,7 @@ struct RollbackPlanner {
     private mutating func reportUntrackedChanges() {
         if !history.isComplete && !history.coversMount { markUncertain(.top) }
         plan.uncertainNames.formUnion(tree.foreignLosses)
+        plan.uncertainNames.formUnion(history.writtenLinks)
         // Unless all names are watched, the first changes in a new folder may have no record.
         plan.conflicts.formUnion(tree.unrecordedLosses.filter { history.isWatched || tree.names[$0.folder] != nil })
         let changedFolders = Set(tree.changes.filter { $1.authors.contains(.job) }.keys.map(\.folder))
