@@ -57,7 +57,7 @@ extension ClusterState {
         return others.count > Self.otherWriterLimit ? .unknown : .jobs(others.map(\.id.rawValue))
     }
 
-    /// The other writers that have run and are not archived; nil unless all of them journal the same folders as this job.
+    /// The other writers that are not archived; nil unless all of them journal the same folders as this job.
     ///
     /// Archived tasks and calls have the specification of their siblings or their parent.
     func journaledWriters(beside record: JobRecord, since time: Timestamp) -> [String]? {

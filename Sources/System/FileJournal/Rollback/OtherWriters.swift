@@ -3,7 +3,7 @@ internal import LinuxSystem
 /// The other jobs that have had write access to a mount since a checkpoint.
 package enum OtherWriters: Equatable, Sendable {
     case jobs([String])
-    /// All of them journal the same folders, so the replicas' store knows their files; the listed ones must be found there.
+    /// All of them journal the same folders, so the store knows their files; the listed ones must be found there.
     case journaled(including: [String])
     /// The jobs are too many to list, or not all of them are known.
     case unknown
