@@ -54,6 +54,14 @@ struct SiteScriptTests {
         #expect(remarks.contains("differs (paths): /apps/modules"))
     }
 
+    @Test(arguments: [
+        ("module load godwit-absent", "refused"), ("ml godwit-absent", "refused"), ("module --force purge", "done"),
+    ])
+    func aModuleThatTheNodeLacksIsNotLoaded(line: String, expected: String) async throws {
+        let (job, _) = try convert("-c 1", "\(line) 2>/dev/null && echo done || echo refused")
+        #expect(try await output(of: job) == expected)
+    }
+
     @Test func excludingEveryRequestedNodeIsRefused() throws {
         #expect(throws: DocumentProblems.self) { try convert("-w n1 -x n[1-2]") }
         #expect(try convert("-w n1 -x n2").job.constraints.excludedNodes?.count == 1)

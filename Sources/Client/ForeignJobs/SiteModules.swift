@@ -14,9 +14,18 @@ struct SiteModules {
         godwit_modules </dev/null >/dev/null || :
         """
     /// Runs only where the shell has no such function.
+    ///
+    /// Without a module system, every module is unknown.
     private static let fallback = """
         #!/bin/sh
-        [ -n "$MODULESHOME" ] || { echo "${0##*/} $*: warning: this node has no module system" >&2; exit; }
+        if [ -z "$MODULESHOME" ]; then
+          for word in "$@"; do
+            case $word in -*) continue ;; purge|reset|list|unload|rm|use|unuse) break ;; esac
+            echo "${0##*/} $*: error: this node has no module system; remove the line, or use an image" >&2
+            exit 1
+          done
+          exit 0
+        fi
         echo "${0##*/} $*: error: this shell lacks the function; begin the script with #!/bin/bash" >&2
         exit 127
 
