@@ -31,11 +31,11 @@ struct CourseHandler: Sendable {
             _ = try await replica.commit(.share(.removeCourse(access.account.name, by: call.user, time: now())))
             return .with { $0.course.name = request.remove }
         }
-        let file = try Self.read(request.text)
+        let file = try await DocumentReader.parsing(byteCount: request.text.utf8.count) { try Self.read(request.text) }
         var course = file.course
         let access = try CourseAccess(named: course.account.rawValue, in: state, for: call)
         try access.requireTeacher()
-        course.seat = try file.template.map { try seat(from: $0, in: access.account, state) }
+        if let template = file.template { course.seat = try await seat(from: template, in: access.account, state) }
         _ = try await replica.commit(.share(.setCourse(course, by: call.user, time: now())))
         var reply = WireCourseSetReply()
         reply.course = try await CourseAccess(named: course.account.rawValue, in: replica.state, for: call)
@@ -55,10 +55,16 @@ struct CourseHandler: Sendable {
     }
 
     /// A workspace as a student would get it; throws if the account would refuse it.
-    private func seat(from template: String, in account: ShareAccount, _ state: ClusterState) throws -> JobSpecification
-    {
-        let file = try WorkspaceHandler.read(WorkspaceHandler.template(template, in: state).text)
-        var seat = try file.specification(named: "seat", account: account.name.rawValue, mountsHome: false, now: now())
+    private func seat(
+        from template: String,
+        in account: ShareAccount,
+        _ state: ClusterState
+    ) async throws -> JobSpecification {
+        let text = try WorkspaceHandler.template(template, in: state).text
+        let file = try await WorkspaceHandler.read(text)
+        var seat = try await DocumentReader.parsing(byteCount: text.utf8.count) {
+            try file.specification(named: "seat", account: account.name.rawValue, mountsHome: false, now: now())
+        }
         // Real workspaces are bound to the nodes that have their homes.
         let homes = state.volumes.storages.filter { $0.homeQuota > .zero }
         if file.home != nil, seat.constraints == JobSpecification.Constraints(), homes.count == 1 {

@@ -40,13 +40,13 @@ struct JobDetailHandler: Sendable {
             guard [#""env""#, #""files""#, #""notify""#].contains(where: { reply.specificationJson.contains($0) }),
                 !JobSecrets.showsSecrets(of: state.job(JobID(rawValue: reply.job.id)), to: request.peer)
             else { return bytes }
-            let reported =
-                state.job(JobID(rawValue: reply.job.id))?.specification
-                ?? (try? DocumentReader().jobSpecification(
-                    Array(reply.specificationJson.utf8),
-                    name: "",
-                    baseFolder: "/"
-                ))
+            var reported = state.job(JobID(rawValue: reply.job.id))?.specification
+            if reported == nil {
+                let document = Array(reply.specificationJson.utf8)
+                reported = try? await DocumentReader.parsing(byteCount: document.count) {
+                    try DocumentReader().jobSpecification(document, name: "", baseFolder: "/")
+                }
+            }
             reply.specificationJson = reported?.withoutValues(JobSecrets.hiddenValue).document.jsonText ?? "{}"
             return ByteBuffer(message: reply)
         }

@@ -54,7 +54,8 @@ struct WorkspaceHandler: Sendable {
     private func create(_ request: WireWorkspaceOpenRequest, _ call: RPCCall) async throws {
         let state = await replica.state
         let name = request.workspace
-        let file = try Self.read(Self.template(request.template.isEmpty ? name : request.template, in: state).text)
+        let text = try Self.template(request.template.isEmpty ? name : request.template, in: state).text
+        let file = try await Self.read(text)
         guard isDNSLabel(name) else {
             throw RPCFailure(.invalid, "the name of a workspace has 1 to 63 of a-z, 0-9 and -")
         }
@@ -62,20 +63,22 @@ struct WorkspaceHandler: Sendable {
             throw RPCFailure(.conflict, "a user has at most \(Self.countLimit) workspaces; remove one first")
         }
         var job: JobSpecification
-        do throws(DocumentProblems) {
-            job = try file.specification(
-                named: name,
-                datasets: request.datasets,
-                account: request.account.isEmpty ? nil : request.account,
-                size: WorkspaceFile.Size(
-                    cpus: request.hasVcpus ? VCPUCount(request.vcpus) : nil,
-                    memory: request.hasMemoryBytes ? ByteCount.bytes(Int64(clamping: request.memoryBytes)) : nil,
-                    gpus: request.hasGpus ? Int(request.gpus) : nil
-                ),
-                mountsHome: state.volumes.volume(VolumeMount.home, of: call.user) != nil,
-                now: now
-            )
-        } catch {
+        do {
+            job = try await DocumentReader.parsing(byteCount: text.utf8.count) {
+                try file.specification(
+                    named: name,
+                    datasets: request.datasets,
+                    account: request.account.isEmpty ? nil : request.account,
+                    size: WorkspaceFile.Size(
+                        cpus: request.hasVcpus ? VCPUCount(request.vcpus) : nil,
+                        memory: request.hasMemoryBytes ? ByteCount.bytes(Int64(clamping: request.memoryBytes)) : nil,
+                        gpus: request.hasGpus ? Int(request.gpus) : nil
+                    ),
+                    mountsHome: state.volumes.volume(VolumeMount.home, of: call.user) != nil,
+                    now: now
+                )
+            }
+        } catch let error as DocumentProblems {
             // Omit line numbers: the template was validated when it was stored, so the error is in the request.
             throw RPCFailure(.invalid, error.problems.map { "\($0.path): \($0.message)" }.joined(separator: "; "))
         }
@@ -200,14 +203,18 @@ struct WorkspaceHandler: Sendable {
             )
             return .with { $0.name = request.remove }
         }
-        let file = try Self.read(request.text)
+        let file = try await Self.read(request.text)
         let template = WorkspaceTemplate(name: file.name, summary: file.summary, text: request.text)
         _ = try await replica.commit(.access(.setWorkspaceTemplate(template, by: call.user, time: now)))
         return template.wire
     }
 
     /// Reads a template and checks all its keys.
-    static func read(_ text: String) throws -> WorkspaceFile {
+    static func read(_ text: String) async throws -> WorkspaceFile {
+        try await DocumentReader.parsing(byteCount: text.utf8.count) { try parse(text) }
+    }
+
+    private static func parse(_ text: String) throws -> WorkspaceFile {
         do {
             let file = try WorkspaceFile(YAMLDocument.read(Array(text.utf8)))
             guard let path = try file.specification(named: file.name, now: .epoch).missingAttachment else {
