@@ -5,6 +5,7 @@ import io
 import zipfile
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from support import Answer, Case, Request, reply
 from test_uploads import uploaded
@@ -96,6 +97,25 @@ class FetchTests(Case):
         files = {"a": "1", ".GIT/config": "1", "b/.g\u200cit/config": "1", ".godwit/fetched.json": "1"}
         self.assertEqual(self.fetch(files, *links), ["a", "in"])
         self.assertIn("not fetched", self.warnings[0])
+
+    def test_links_become_copies_where_none_can_be_made(self) -> None:
+        targets = {"best": "last/model", "last": "run", "run/log": "../log", "run/top": "..", "a": "a", "b": "absent"}
+        links = [{"path": path, "kind": "link", "target": target} for path, target in targets.items()]
+        with mock.patch("pathlib.Path.symlink_to", side_effect=OSError):
+            for text in ("1", "2"):
+                self.fetch({"run/model": text, "log": "x"}, *links)
+                models = dict.fromkeys(["best", "last/model", "run/model"], text)
+                self.assertEqual(self.files(self.root), models | dict.fromkeys(["last/log", "log", "run/log"], "x"))
+            (self.root / "best").unlink()
+            self.assertEqual(self.fetch({"run/model": "2", "log": "x"}, *links), ["best"])
+        self.assertIn("a, b, last/top, run/top", self.warnings[0])
+
+    def test_copies_for_links_are_limited(self) -> None:
+        links = [{"path": f"{n}/{name}", "kind": "link", "target": f"../{n + 1}"} for n in range(9) for name in "ab"]
+        limit = mock.patch("godwit._links._COPY_LIMIT", 100)
+        with limit, mock.patch("pathlib.Path.symlink_to", side_effect=OSError), self.assertRaisesRegex(Error, "100"):
+            self.fetch({"9/file": "1"}, *links)
+        self.assertEqual(self.files(self.root), {})
 
     def test_names_that_windows_cannot_hold(self) -> None:
         names = {

@@ -15,6 +15,7 @@ from pathlib import Path
 from . import _folder
 from ._errors import JSON, Error, FetchConflict, listed, warn
 from ._folder import Fetched, digest, kind_of, leads_out, link_target
+from ._links import links_as_copies
 from ._settings import write_atomically
 
 # Characters that Windows refuses, the start of a device's name, and the ~ of a short name such as GIT~1.
@@ -142,6 +143,14 @@ def _safe_entries(entries: list[JSON], folds_case: bool) -> dict[str, JSON]:
     return {local[entry["path"]]: entry for entry in entries if entry["path"] in local}
 
 
+def _makes_links(folder: Path) -> bool:
+    """Windows allows links only in developer mode, and some file systems have none."""
+    with tempfile.TemporaryDirectory(dir=folder) as trial, contextlib.suppress(OSError):
+        (link := Path(trial, "link")).symlink_to("target")
+        return link.is_symlink()
+    return False
+
+
 def fetch(
     root: Path, entries: list[JSON], download: Callable[[list[tuple[JSON, Path]]], None], overwrite: bool
 ) -> list[str]:
@@ -153,6 +162,8 @@ def fetch(
     state.mkdir(exist_ok=True)
     write_atomically(state / ".gitignore", "*\n")
     folds_case = sys.platform == "darwin" or (root / ".GODWIT").exists()
+    if any(entry.get("kind") == "link" for entry in entries) and not _makes_links(state):
+        entries = links_as_copies(entries)
     merge = _Merge(root, _safe_entries(entries, folds_case), overwrite)
     if is_new:
         merge.record.folders.add("")
@@ -163,17 +174,17 @@ def fetch(
             for path in changes
             if path not in merge.folders
         }
-        files = []
-        for path, file in list(staged.items()):
-            if (entry := merge.entries[path]).get("kind") != "link":
-                files.append((entry, file))
-                continue
-            # Windows allows links only in developer mode.
-            with contextlib.suppress(OSError):
+        files: dict[str, tuple[JSON, Path]] = {}
+        copies = []
+        for path, file in staged.items():
+            if (entry := merge.entries[path]).get("kind") == "link":
                 file.symlink_to(Path(entry["target"]) if _folder.IS_WINDOWS else entry["target"])
-            if not file.is_symlink():
-                warn(f"not fetched, because this system makes no links: {path}")
-                del staged[path]
-        download(files)
+            elif (source := entry.get("copyOf", entry["path"])) in files:
+                copies.append((files[source][1], file))
+            else:
+                files[source] = (entry | {"path": source}, file)
+        download(list(files.values()))
+        for original, file in copies:
+            shutil.copy(original, file)
         # The user may have edited a file meanwhile.
         return merge.apply([path for path in merge.plan() if path in staged or path in merge.folders], staged)
