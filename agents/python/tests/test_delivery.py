@@ -4,10 +4,10 @@ import base64
 import json
 import zlib
 
-from support import Answer, Case, Request
+from support import Answer, Case, Request, problem
 from test_logs import END, HEAD, JOB
 
-from godwit import Client
+from godwit import Client, Project
 from godwit._delivery import Delivery
 
 
@@ -51,3 +51,15 @@ class DeliveryTests(Case):
     def test_missing_bytes_are_found(self) -> None:
         for events in (log(1, b"a\n", b"b\n"), log(1, b"", b"a\n", ends=False)):
             self.assertTrue(self.printed(events + END)[1].is_missing)
+
+    def test_a_server_without_followed_jobs_still_runs_one(self) -> None:
+        def answer(request: Request) -> Answer:
+            for name in request.query.keys() & {"isFollowed", "isFollower"}:
+                return problem(400, f"unknown query parameter '{name}'; this request takes version")
+            lines = json.dumps({"lines": [{"text": "b25l", "time": "2027-01-01T00:00:00Z"}]})
+            return HEAD + f"data: {lines}\n\n".encode() + END if request.path.endswith("/logs") else JOB
+
+        job = Client(self.serve(answer), "secret").submit({}, project=Project("a", 1, ()), _followed=True)
+        lines = job._output(delivery := Delivery())
+        self.assertEqual([line.data for line in lines], [b"one\n"])
+        self.assertFalse(delivery.is_missing)

@@ -13,7 +13,7 @@ from typing import Any
 
 from . import _settings
 from ._bodies import StrPath, form, joined
-from ._errors import JSON, Error, JobFailed, warn
+from ._errors import JSON, APIError, Error, JobFailed, warn
 from ._files import Dataset, Progress, Volume, copy, upload
 from ._http import Connection, segment
 from ._ignore import Rules
@@ -89,13 +89,21 @@ class Client:
         offset = datetime.datetime.now().astimezone().utcoffset() or datetime.timedelta()
         query: JSON = {"allowInfeasible": allow_infeasible, "utcOffsetMinutes": int(offset.total_seconds() / 60)}
         if project:
-            query |= {"version": project.version, "fetch": project.fetch} | ({"isFollowed": True} if _followed else {})
+            query |= {"version": project.version, "fetch": project.fetch}
         path = f"/projects/{segment(project.name)}/runs" if project else "/jobs"
-        reply = self._connection.json("POST", path, body, idempotency_key, **query)
+        post = functools.partial(self._connection.json, "POST", path, body, idempotency_key, **query)
+        try:
+            reply = post(isFollowed=True) if _followed else post()
+        except APIError as error:
+            # A server before 0.7.0 refuses the parameter before it submits anything.
+            if error.status != 400 or "unknown query parameter 'isFollowed'" not in str(error):
+                raise
+            reply, _followed = post(), False
         summary = reply["job"] if project else reply
         for remark in filter(None, [*reply.get("remarks", []), summary.get("sizeWarning"), summary.get("missing")]):
             warn(remark)
         submitted = Job(self._connection, summary["id"], summary["name"], self._progress)
+        submitted._is_followed = _followed
         submitted.builds = [Job(self._connection, build["job"], build["name"]) for build in reply.get("builds", [])]
         return submitted
 

@@ -59,6 +59,8 @@ class Job:
     def __init__(self, connection: Connection, id: str, name: str, progress: Progress | None = None) -> None:
         self.id, self.name = id, name
         self.builds: list[Job] = []
+        # False if the job was submitted without a follower, for which the server may be too old.
+        self._is_followed = True
         self._connection, self._path, self._progress = connection, f"/jobs/{segment(id)}", progress
 
     def __repr__(self) -> str:
@@ -108,7 +110,8 @@ class Job:
     def _output(self, delivery: Delivery) -> Iterator[LogLine]:
         """Follows a job that was submitted with `_followed`. Afterwards `delivery` says whether all bytes are right."""
         has_ended = threading.Event()
-        threading.Thread(target=self._renew, args=(has_ended,), daemon=True).start()
+        if self._is_followed:
+            threading.Thread(target=self._renew, args=(has_ended,), daemon=True).start()
         try:
             yield from self._lines(True, 0, delivery)
         finally:
@@ -124,7 +127,7 @@ class Job:
     def _lines(self, follow: bool, tail: int, delivery: Delivery | None) -> Iterator[LogLine]:
         cursors: dict[int | None, Cursor] = {}
         backoff, first_time, had_ended = Backoff(), None, False
-        query, gap_attempts = {"isFollower": True} if delivery else {}, 0
+        query, gap_attempts = {"isFollower": True} if delivery and self._is_followed else {}, 0
         while True:
             # Any number of lines may have been written meanwhile, so later attempts read the whole log.
             events = self._connection.events(
