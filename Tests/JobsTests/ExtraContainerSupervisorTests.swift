@@ -29,7 +29,7 @@ struct ExtraContainerSupervisorTests {
             for waiter in waiters { waiter.resume(returning: exit) }
         }
 
-        func fetchImage(ofExtra plan: ContainerPlan) {}
+        func fetchImage(ofExtra plan: ContainerPlan) -> [String] { [] }
 
         func startExtra(_ plan: ContainerPlan) throws {
             let name = plan.extraContainer?.name ?? ""

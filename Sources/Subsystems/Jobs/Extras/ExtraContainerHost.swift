@@ -6,7 +6,9 @@ import JobModel
 /// `extraContainer` describes that container alone. The host keeps all progress, so a restarted agent can ask for it.
 protocol ExtraContainerHost: Sendable {
     /// Fetches and pins the image of an extra container, before the job's first container is created.
-    func fetchImage(ofExtra plan: ContainerPlan) async throws
+    ///
+    /// Returns the folders of the image's `VOLUME`.
+    func fetchImage(ofExtra plan: ContainerPlan) async throws -> [String]
     /// Fetches the inputs of an extra container, and starts it in place of its previous run.
     func startExtra(_ plan: ContainerPlan) async throws
     /// Whether an extra container runs, or has run and has not been replaced.

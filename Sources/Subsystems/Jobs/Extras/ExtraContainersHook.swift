@@ -18,12 +18,36 @@ struct ExtraContainersHook: JobHook {
             throw RPCFailure(.conflict, "this node's container runtime cannot run `init` and `sidecars`")
         }
         for extra in job.extraContainers where extra.image != nil {
-            do { try await host.fetchImage(ofExtra: plan.describing(extra, of: job)) } catch let error
+            let folders: [String]
+            do { folders = try await host.fetchImage(ofExtra: plan.describing(extra, of: job)) } catch let error
                 where !(error is RPCFailure || error is CancellationError)
             {
                 throw RPCFailure(.conflict, "\(extra.title): \(error)")
             }
+            guard record.instance != nil, let loss = Self.dataLoss(of: extra, in: job, imageVolumes: folders) else {
+                continue
+            }
+            // A service from before volumes for images keeps running as it did.
+            let service = await record.parent.flatMap(context.newestState.service)
+            if service?.status.needsImageVolumes == true { throw RPCFailure(.conflict, loss) }
+            await context.warnAboutFiles(loss)
         }
+    }
+
+    /// Says which data a sidecar would lose at a restart; nil if it has a mount at each `VOLUME` of its image.
+    ///
+    /// The files of an init container are disposable, since it runs anew at each start.
+    nonisolated static func dataLoss(
+        of extra: ExtraContainer,
+        in job: JobSpecification,
+        imageVolumes: [String]
+    ) -> String? {
+        let folders = job.only(extra).unkeptFolders(among: imageVolumes)
+        guard extra.role != .initial, !folders.isEmpty else { return nil }
+        // The paths come last, because they are cut off for a job with restricted data.
+        return "The image of its \(extra.title) keeps data in a VOLUME, which would be lost at the next restart. Add "
+            + "an entry to the sidecar's `volumes`, or `{to: FOLDER, folder: true}` to its `files` if the data is "
+            + "disposable, for \(folders.prefix(8).map { $0.prefix(200) }.joined(separator: ", "))."
     }
 
     func update(_ record: JobRecord, in context: HookContext) {

@@ -3,7 +3,9 @@ import Containers
 import JobModel
 
 extension SystemContainerHost: ExtraContainerHost {
-    func fetchImage(ofExtra plan: ContainerPlan) async throws { _ = try await image(ofExtra: plan) }
+    func fetchImage(ofExtra plan: ContainerPlan) async throws -> [String] {
+        try await image(ofExtra: plan).volumes ?? []
+    }
 
     func startExtra(_ plan: ContainerPlan) async throws {
         guard let name = plan.extraContainer?.name else { preconditionFailure("the plan is a main container's") }
