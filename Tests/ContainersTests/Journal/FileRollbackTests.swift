@@ -334,6 +334,16 @@ import Testing
         #expect(rollback.changes == [])
     }
 
+    @Test("a change to a file that a suspended job has locked for reading is named")
+    func suspendedWithLock() async throws {
+        let job = try await TrackedShell(prepared: "echo 1 >table")
+        try await job.run("exec 3<table; flock -s 3")
+        try await job.checkpoint()
+        try await job.crash(losingNode: true)
+        try await job.outside("echo user >>table")
+        #expect(job.relative(try job.compare(isStopped: true).uncertainPaths) == ["table"])
+    }
+
     @Test("a link that has replaced a folder leads no write out of the mount")
     func linkOut() async throws {
         let job = try await TrackedShell(prepared: "mkdir ../outside")
