@@ -29,6 +29,17 @@ import Testing
         }
     }
 
+    @Test func `A disk is exhausted without free inodes or without free blocks`() async throws {
+        try await withFewInodes { path, exhaust in
+            #expect(!ContainerRuntime.isDiskExhausted(at: path))
+            exhaust()
+            #expect(ContainerRuntime.isDiskExhausted(at: path))
+            try FileSystem.removeAll(path + "/ballast")
+            try FileSystem.writePlain([UInt8](repeating: 1, count: 1000 << 10), to: path + "/large")
+            #expect(ContainerRuntime.isDiskExhausted(at: path))
+        }
+    }
+
     @Test func `A full disk does not disprove user namespaces, and they are tested again`() async throws {
         try await withFewInodes { path, exhaust in
             exhaust()

@@ -77,6 +77,7 @@ extension NodeController {
             SubmountHook(host: host as? any SubmountHost, monitor: settings.mounts),
             GPULimitHook(host: host as? any GPUHost),
             TimeLimitHook(host: host),
+            FullDiskHook(stateFolder: settings.stateFolder),
             OutputHook(host: host),
             ScanHook(host: host as? SystemContainerHost),
             StepHook(host: host as? SystemContainerHost),

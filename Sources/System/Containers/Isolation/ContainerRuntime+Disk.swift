@@ -146,26 +146,31 @@ extension ContainerRuntime {
         await bestEffort("enforce a disk limit", of: id) { try await kill(id) }
     }
 
-    /// Attributes a program's failure to the disk, if that has no space or no inodes left.
+    /// Whether writes to the file system at `path` fail for lack of space or inodes.
+    package static func isDiskExhausted(at path: String) -> Bool {
+        (try? FileSystem.space(at: path))?.isExhausted == true
+    }
+
+    /// Attributes a program's exit to the disk, if that has no space or no inodes left.
     ///
-    /// A program can use up the reserve between two checks, and then fails before anybody kills it.
+    /// A program can use up the reserve between two checks, and then ends before anybody kills it. Exit code 0 proves
+    /// nothing then, because many programs ignore failed writes.
     func blamingExhaustedDisk(
         for exit: ContainerExit,
         of id: ContainerID,
         in folder: ContainerFolder
     ) async -> ContainerExit {
-        guard exit.cause != .code(0), folder.readRecord()?.isolation != nil,
-            let space = try? FileSystem.space(at: configuration.containersFolder)
+        guard let space = try? FileSystem.space(at: configuration.containersFolder),
+            !exit.isSuccess || space.isExhausted, folder.readRecord()?.isolation != nil
         else { return exit }
-        let lacksInodes = space.freeFiles < min(16, space.reserve.files)
         if case .code = exit.cause, exit.diskExcess == nil {
-            if lacksInodes {
+            if space.lacksInodes {
                 await checkInodes(space, failed: id)
-            } else if space.available.rawValue < min(256 << 10, space.reserve.bytes) {
+            } else if space.lacksBlocks {
                 await checkSpace(space, failed: id)
             }
         }
-        if lacksInodes {
+        if space.lacksInodes {
             // Keeping the log needs an inode before the layer is deleted.
             for path in [folder.runtimeLog, folder.criuWork, folder.stagedBundle] { try? FileSystem.removeAll(path) }
         }
@@ -173,6 +178,12 @@ extension ContainerRuntime {
         explained.diskExcess = folder.readDiskExcess()
         return explained
     }
+}
+
+extension FileSystem.Space {
+    fileprivate var lacksInodes: Bool { freeFiles < min(16, reserve.files) }
+    fileprivate var lacksBlocks: Bool { available.rawValue < min(256 << 10, reserve.bytes) }
+    fileprivate var isExhausted: Bool { lacksInodes || lacksBlocks }
 }
 
 extension DiskMonitor {

@@ -161,6 +161,29 @@ def exhausted_inodes(cluster: Cluster) -> None:
         eventually("free inodes", lambda: not upper.exists())
 
 
+def ignored_error(cluster: Cluster) -> None:
+    """A job that exits with 0 on a disk that something else has filled does not complete, but runs again."""
+    with small_disk(cluster):
+        job = Job(cluster, "ada", "careless", "/tenant", "outlast", "/")
+        job.await_state("running")
+        folder, file = state_folder(cluster) / f"containers/{job.id}-1", state_folder(cluster) / "ballast"
+        with file.open("wb", buffering=0) as opened:
+
+            def is_judged() -> bool:
+                # The agent may free a little space, so the disk is filled each time.
+                with contextlib.suppress(OSError):
+                    while True:
+                        opened.write(bytes(1 << 20))
+                return not folder.exists() or any(folder.glob("disk-excess *"))
+
+            try:
+                eventually("the verdict", is_judged)
+            finally:
+                file.unlink()
+        eventually("a second run", lambda: job.await_state("running")["incarnation"] == 2)
+        job.command("cancel", "--grace", "1ms")
+
+
 def many_jobs(cluster: Cluster) -> None:
     """On a full disk the user with the most loses a job, although another user's job is the largest."""
     with small_disk(cluster):
@@ -177,4 +200,4 @@ def many_jobs(cluster: Cluster) -> None:
             cluster.attempt("job", "cancel", job.id, "--grace", "1ms", user="ada")
 
 
-CHECKS = [kept_output, uploads, images, checkpoints, inodes, filled_from_outside, exhausted_inodes, many_jobs]
+CHECKS = [kept_output, uploads, images, checkpoints, inodes, filled_from_outside, exhausted_inodes, ignored_error, many_jobs]
