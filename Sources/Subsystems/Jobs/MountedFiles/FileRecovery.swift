@@ -156,9 +156,18 @@ import Replication
         )
         let neighbours = await otherWriters(since: time)
         let members = await context.newestState.otherMembers(of: record)
-        return try await tryOnThread {
+        let rollbacks = try await tryOnThread {
             try mounts.map { try MountRollback($0, to: point, otherWriters: neighbours, members: members) }
         }
+        guard plan.specification.checkpoint.onConflict == nil else { return rollbacks }
+        // The owner of a folder who turns tracking off has asked for its files as they are.
+        let untracked = zip(mounts, rollbacks).filter(\.0.isExempt).flatMap(\.1.uncertainPaths)
+        if !untracked.isEmpty {
+            await context.warnAboutFiles(
+                "Its files were not put back, because of `\(TrackedMount.exemptionName)`: \(Doubt.list(untracked))."
+            )
+        }
+        return zip(mounts, rollbacks).filter { !$0.0.isExempt }.map(\.1)
     }
 
     private func otherWriters(since time: Timestamp) async -> OtherWriters {

@@ -143,10 +143,11 @@ def no_journal(cluster: Cluster) -> None:
     """A script or a task whose files cannot be put back fails, and its files stay as they are."""
     await_voters(cluster)
     shell = Shell(cluster)
-    # The next `Shell` removes it.
-    (cluster.folder / ".godwit-no-rollback").touch()
     job = Work(shell, shell.submit("", ROWS))
     job.await_lines("rows", 5)
+    with (shell.folder / "rows").open("a") as rows:
+        rows.write("somebody else's\n")
+    job.await_lines("rows", 12)
     job.lose_node()
     job.expect_end("NODE_FAIL")
     cluster.reset()
