@@ -72,7 +72,7 @@ struct StoppedUpgrade: Scenario {
 /// The chapters of ``RollingUpgrade``, in order.
 private struct UpgradeStory {
     /// What no earlier release knows of a job file.
-    private var newKey: String { "stageOut: [{from: /none, to: \(run.folder)/none, optional: true}]" }
+    static let newKey = "stageOut: [{from: /none, to: 'https://results.invalid/none', optional: true}]"
 
     let run: ScenarioRun
     let cluster: AgentCluster
@@ -244,7 +244,7 @@ private struct UpgradeStory {
     private func refusalOfNewKey(asking agent: AgentProcess) async throws -> String {
         let path = run.folder + "/early.yaml"
         let image = "image: {rootfsArchive: \(try await run.makeRoot())}"
-        try FileSystem.replace(path, with: "{name: early, \(image), command: [/counter], \(newKey)}")
+        try FileSystem.replace(path, with: "{name: early, \(image), command: [/counter], \(Self.newKey)}")
         return try await refusal(of: "job submit \(path)", asking: agent)
     }
 
@@ -285,7 +285,7 @@ private struct UpgradeStory {
         }
         let plain = #"command: [/counter, "0"]"#
         _ = try await live(as: old, "a", plain)
-        let upgraded = try await live(as: new, "b", #"command: [/counter], arguments: ["0"], \#(newKey)"#)
+        let upgraded = try await live(as: new, "b", #"command: [/counter], arguments: ["0"], \#(Self.newKey)"#)
         try expect(upgraded == ["a", "b"], "the upgraded agent knows \(upgraded)")
         let names = try FileSystem.list(agent.stateFolder)
         guard let copy = names.first(where: { $0.hasPrefix("state.before-version-") }) else {
