@@ -107,7 +107,7 @@ struct OutputDelivery {
         read.advance(over: text.span, endsLine: !line.isPartial)
         stream.read = read
         stream.printed = read
-        return true
+        return !text.isEmpty || !line.isPartial
     }
 
     private mutating func compare(_ stream: inout Stream, isStderr: Bool) {
