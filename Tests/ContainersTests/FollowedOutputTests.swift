@@ -13,7 +13,7 @@ import Testing
         let request = node.request("a-1", ["/probe", "print", "\(Self.lineCount)"]) { $0.followedOutput = .beginning }
         let running = try await node.runtime.start(request)
         let reader = try node.runtime.logs(of: running.id)
-        while reader.fileNumbers().count < 3 { try await Task.sleep(for: .milliseconds(10)) }
+        while reader.fileNumbers().count < 3 { try await Task.sleep(for: .milliseconds(10)) }  // polls: the log
         return (running.id, reader, "\(node.folder)/state/containers/a-1/logs")
     }
 
@@ -25,7 +25,7 @@ import Testing
             while lines.last?.mark?.isEnd != true {
                 let next = reader.next(&position, withMarks: true)
                 FollowedOutput(logs: logs).advance(toFile: position.file)
-                if next.isEmpty { try await Task.sleep(for: .milliseconds(10)) }
+                if next.isEmpty { try await Task.sleep(for: .milliseconds(10)) }  // polls: the log
                 lines += next.filter { $0.stream == .standardOutput }
             }
             let expected = (0..<Self.lineCount).map { "line \($0)\n" }.joined()

@@ -43,7 +43,7 @@ struct ClusterFileCommandTests {
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: folder) }
         try File.replace(folder + "/lab.yaml", with: Array(yaml.utf8))
-        try File.replace(folder + "/godwit_0.6.0_amd64.deb", with: [])
+        try File.replace(folder + "/godwit_0.7.0_amd64.deb", with: [])
         let credentials = "[default]\naws_access_key_id = test\naws_secret_access_key = test\n"
         try File.replace(folder + "/aws-credentials", with: Array(credentials.utf8), mode: 0o600)
         return await execute(["cluster"] + words + [folder + "/lab.yaml"], variables: ["HOME": folder])

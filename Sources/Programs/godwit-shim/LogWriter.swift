@@ -41,7 +41,7 @@ struct LogBatch {
 /// No file is ever renamed, so a reader that follows the log keeps its position. A full disk must not stop the
 /// container, so lines that cannot be written are dropped, and their count is logged once writing works again.
 ///
-/// With a ``Follower``, each file begins with the positions of both streams, and no file is deleted that it still needs.
+/// With a ``Follower``, each file begins with the positions of both streams, and a file stays until it was read.
 struct LogWriter {
     /// How far a file may grow while the follower is behind, because each checkpoint empties the pipes into it.
     private static let overflowBytes = 64 << 20

@@ -144,6 +144,8 @@ struct RaiseLimitsCommand: AsyncParsableCommand {
         discussion: """
             The agent's systemd service runs this before each start. It prints each sysctl that it changes, and lowers \
             none. The changes last until the machine restarts.
+
+              godwitd raise-limits
             """
     )
 

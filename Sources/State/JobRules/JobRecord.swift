@@ -431,6 +431,7 @@ package enum PendingRequest: Sendable, Codable, Equatable {
     }
     /// Whether the request evicts the job from its node with a final checkpoint.
     package var isEviction: Bool { if case .checkpoint(_, _, true, _) = self { true } else { false } }
+    /// Whether the request is to cancel the job.
     package var isCancel: Bool { if case .cancel = self { true } else { false } }
 }
 

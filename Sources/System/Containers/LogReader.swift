@@ -9,6 +9,7 @@ package struct LogLine: Sendable, Equatable {
 
     /// How much a job has written to a stream since its first start; see ``FollowedOutput``.
     package struct Mark: Sendable, Equatable {
+        /// The number of bytes.
         package var offset: UInt64
         /// The CRC-32 of those bytes.
         package var checksum: UInt32

@@ -7,7 +7,7 @@ extension ClusterState {
             ? datasets.pruning(sparing: datasetNeeds, at: time) : DatasetPruning()
     }
 
-    /// What live or continuable jobs, service versions, schedules and functions read, or would read at their next start.
+    /// What live or continuable jobs, service versions, schedules and functions read, now or at their next start.
     var datasetNeeds: DatasetNeeds {
         var needs = DatasetNeeds()
         for job in [jobs(in: .keepingCheckpoint), jobs(in: .awaitingAcceptance)].joined() {

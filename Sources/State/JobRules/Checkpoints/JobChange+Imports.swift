@@ -24,7 +24,7 @@ package struct CheckpointImport: Sendable, Codable, Equatable {
 package struct CheckpointRemoval: Sendable, Codable, Equatable {
     package var job: JobID
     package var generation: CheckpointGeneration
-    /// Whether to remove the checkpoint even if a queued job waits to restore it, or a suspended or ended job has no other.
+    /// Whether to remove it even if a queued job waits to restore it, or a suspended or ended job has no other.
     package var isForced: Bool
     package var by: UserID
     package var time: Timestamp

@@ -25,6 +25,7 @@ package struct Doubt: Sendable, Codable, Equatable {
     package private(set) var paths: [String]
     /// The number of further files and their common folder, as the end of a list.
     private var otherPaths: String?
+    /// Whether a user has said that the job may complete all the same.
     package var isAccepted: Bool
 
     /// Creates a doubt of bounded size.

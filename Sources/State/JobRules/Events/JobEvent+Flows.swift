@@ -9,12 +9,12 @@ extension JobEvent {
     static func dependencies(_ awaited: [DependencyStatus]) -> Self {
         if let broken = awaited.first(where: \.isUnsatisfiable) {
             let failed = broken.end == .completed ? "" : " --failed"
-            var remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
-            if broken.isInDoubt == true { remedy = "job accept '\(broken.reference)'` or `godwit \(remedy)" }
+            let remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
+            let acceptance = broken.isInDoubt == true ? "`godwit job accept '\(broken.reference)'` or " : ""
             return Self(
                 .warned,
                 reason: Reason(.dependencyFailed, job: broken.job),
-                "\(broken.unmetConditionText); it waits for `godwit \(remedy)`."
+                "\(broken.unmetConditionText); it waits for \(acceptance)`godwit \(remedy)`."
             )
         }
         guard let firstUnmet = awaited.first(where: { !$0.isMet }) else {

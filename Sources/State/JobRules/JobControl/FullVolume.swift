@@ -6,6 +6,7 @@ package struct FullVolume: Sendable, Codable, Equatable {
     /// How long a job may keep its resources while nobody makes space; it is then killed.
     package static let timeout = Duration.seconds(3 * 86400)
 
+    /// The name of the volume.
     package var name: String
     package var since: Timestamp
 

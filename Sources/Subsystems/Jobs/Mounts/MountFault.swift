@@ -62,7 +62,7 @@ struct MountFault: Error, Equatable, CustomStringConvertible {
             "\(other). If that node will not return, cancel the job and run `godwit job restart`"
         case (.onMachineDisk, _):
             "\(need.name) is on the disk of an autoscaled machine, and results there would be destroyed with it; "
-                + "write to a network file system, a dataset or S3, or mount it with `readOnly: true`"
+                + "write to a network file system, a dataset or S3, or mount it read-only"
         case (_, .storage(let storage)): "storage '\(storage)' of \(need.name) is not mounted"
         case (.automountFailed(let place), _):
             "the name is wrong or the file server is down, because the automounter cannot mount \(place)"

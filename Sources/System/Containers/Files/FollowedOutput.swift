@@ -1,7 +1,7 @@
 internal import Glibc
 internal import LinuxSystem
 
-/// The files through which a container waits for a client, such as `godwit run`, that must get every byte of its output.
+/// The files through which a container waits for a client, such as `godwit run`, that must get all its output.
 ///
 /// The size of `reader` is the number of the log file that the client reads, and its modification time is when the
 /// client was last there. Both can be changed on a full disk. `position` has the length and checksum of both streams at

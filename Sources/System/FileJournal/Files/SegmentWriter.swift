@@ -4,8 +4,8 @@ internal import LinuxSystem
 
 /// Appends records and saved content to one segment.
 ///
-/// A change of the job waits for ``flush()``. On a file server that stores the record durably, and on a local disk it does
-/// so only before an overwrite, because a flush for each new file would cost far more than the file.
+/// A change of the job waits for ``flush()``. On a file server that stores the record durably, and on a local disk it
+/// does so only before an overwrite, because a flush for each new file would cost far more than the file.
 ///
 /// After a failed write it appends nothing more, so the segment has no end record and counts as incomplete.
 final class SegmentWriter {

@@ -41,6 +41,7 @@ package struct OtherFolder: Error, Hashable, CustomStringConvertible {
         case handles
     }
 
+    /// The mount's path on the node.
     package let source: String
     let difference: Difference
 

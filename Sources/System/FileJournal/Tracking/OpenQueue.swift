@@ -6,8 +6,8 @@ internal import Synchronization
 /// Reads the job's opens on a thread of its own, and lets one proceed unrecorded if the tracker may be waiting for it.
 ///
 /// NFS and FUSE report an open while the kernel has its folder locked. A tracker that lists that folder, or looks up a
-/// name in it, would wait for the job while the job waits for the tracker. Such an open is recorded afterwards, from the
-/// state that was noted here.
+/// name in it, would wait for the job while the job waits for the tracker. Such an open is recorded afterwards, from
+/// the state that was noted here.
 final class OpenQueue: Sendable {
     struct Item: Sendable {
         /// Nil if events were lost.
@@ -29,7 +29,7 @@ final class OpenQueue: Sendable {
         var lastSave: Int64 = 0
     }
 
-    /// How long an open waits for the tracker, in nanoseconds; time spent on copies does not count for a destructive one.
+    /// How long an open waits for the tracker, in nanoseconds; for a destructive one, copying does not count.
     private static let timeout = (harmless: Int64(20_000_000), destructive: Int64(30_000_000_000))
     private static let itemLimit = 1024
 

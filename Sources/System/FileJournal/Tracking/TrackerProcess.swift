@@ -16,7 +16,7 @@ package final class TrackerProcess {
     /// The number of reads that drain the kernel's queue of 16,384 events.
     private static let batchesInQueue = 256
 
-    /// How long events of names collect while the job is quiet, so that a busy file system wakes this process less often.
+    /// How long events of names collect while the job is quiet, so that a busy file system causes fewer wake-ups.
     ///
     /// An active job's events are read at once, because those that are unread when the node is lost leave a doubt.
     private static let batchMilliseconds: Int32 = 5

@@ -83,7 +83,7 @@ extension SystemContainerHost: FileRollbackHost {
         return FileTracking(mounts, incarnation: plan.key.incarnation.rawValue, attempt: images == nil ? attempt : nil)
     }
 
-    /// Opens the writable mounts and volumes, checks that they are those of the job's past, and prepares their journals.
+    /// Opens the writable mounts and volumes, checks that the job had the same ones, and prepares their journals.
     private func prepareMounts(
         of plan: ContainerPlan,
         images: String?,
