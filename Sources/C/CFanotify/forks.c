@@ -25,10 +25,10 @@ static bool is_in_initial_namespaces(void) {
            stat("/proc/self/ns/user", &users) == 0 && users.st_ino == 0xEFFFFFFD;
 }
 
-/* The process connector exists only in the initial network namespace. */
+/* The process connector exists only in the initial network namespace. Process 2, kthreadd, is always in it. */
 static int open_connector(void) {
     int own = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
-    int initial = open("/proc/1/ns/net", O_RDONLY | O_CLOEXEC);
+    int initial = open("/proc/2/ns/net", O_RDONLY | O_CLOEXEC);
     bool has_entered = own >= 0 && initial >= 0 && setns(initial, CLONE_NEWNET) == 0;
     int result = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_CONNECTOR);
     if (has_entered && setns(own, CLONE_NEWNET) < 0) abort();
