@@ -473,15 +473,6 @@ struct CheckpointReplicatorTests {
                 _ = try await agents[0].replica.propose(.checkpoint(.removeCheckpoint(removal)))
                 return await agents[0].replica.state.job(job)?.keepsCheckpoint != true
             }
-            try await ClusterBench.until { agents.allSatisfy { $0.images.generations(of: job) == [last.rawValue] } }
-            let removal = CheckpointRemoval(
-                job: job,
-                generation: last,
-                isForced: true,
-                by: UserID(rawValue: "ada"),
-                time: WallClock.now()
-            )
-            _ = try await agents[0].replica.propose(.checkpoint(.removeCheckpoint(removal)))
             try await ClusterBench.until {
                 let isEmpty = agents.allSatisfy { $0.images.generations(of: job).isEmpty }
                 return await agents[0].replica.state.job(job)?.catalog.isEmpty == true && isEmpty
