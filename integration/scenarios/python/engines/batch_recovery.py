@@ -246,6 +246,9 @@ def time_limit_of_tasks(cluster: Cluster) -> None:
         expect_equal("the rows", lines(shell.folder / f"rows{task}"), ALL_ROWS)
         expect_equal("the output", lines(shell.folder / f"out{task}"), [])
 
+    if restorable_unix_user() != NOBODY:
+        note("not tried: a job on two nodes (CAP_SYS_RESOURCE); a portable restore closes the connections of `srun`")
+        return
     shell = Shell(cluster)
     (shell.folder / "rows.sh").write_text(ROWS.replace("SLURM_ARRAY_TASK_ID", "SLURM_NODEID"))
     job = Work(shell, submit(shell, "-o out -N 2", "#GODWIT timeLimit=8s\nsrun bash rows.sh"))
