@@ -50,7 +50,7 @@ extension ClusterState {
         if folders.contains(where: { job.specification.file(hiddenBy: $0) != nil }) {
             throw Refusal(
                 .conflict,
-                "A volume there would hide one of its `files` or `secrets`; move that, or upload it with `readOnly: true`."
+                "A volume there would hide one of its `files` or `secrets`; move that, or set `files.readOnly`."
             )
         }
         var acceptance = Acceptance()
