@@ -179,7 +179,7 @@ def fetch(
         for path, file in staged.items():
             if (entry := merge.entries[path]).get("kind") == "link":
                 file.symlink_to(Path(entry["target"]) if _folder.IS_WINDOWS else entry["target"])
-            elif (source := entry.get("copyOf", entry["path"])) in files:
+            elif (source := str(entry.get("copyOf", entry["path"]))) in files:
                 copies.append((files[source][1], file))
             else:
                 files[source] = (entry | {"path": source}, file)

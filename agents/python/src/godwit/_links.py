@@ -38,7 +38,7 @@ def links_as_copies(entries: list[JSON]) -> list[JSON]:
             children["/".join(parts[:count])].add(name)
     copies, skipped = list[JSON](), list[str]()
     # The path of each copy, what it shows, and the folders that contain it.
-    left = [(path, path, (path.rpartition("/")[0],)) for path in links]
+    left: list[tuple[str, str, tuple[str, ...]]] = [(path, path, (path.rpartition("/")[0],)) for path in links]
     while left:
         path, shown, above = left.pop()
         source = _resolved(shown, links)
