@@ -12,9 +12,8 @@ from cluster import Cluster
 from expectations import eventually, expect, expect_equal
 from isolation.tenants import oci_image
 
-COUNT = 300_000
 DATA = random.Random(1).randbytes(14_000_000) + b"x" * 100_000
-NUMBERS = "".join(f"{number}\n" for number in range(1, COUNT + 1)).encode()
+NUMBERS = "".join(f"{number}\n" for number in range(1, 1001)).encode()
 
 
 def shell_image(cluster: Cluster) -> str:
@@ -68,18 +67,19 @@ def slow_reader(cluster: Cluster) -> None:
         node.start()
         errors = expect_printed(run, DATA)
         lines = [line for line in errors.splitlines() if not line.startswith(b"godwit: ")]
-        expect(lines == NUMBERS.splitlines()[:1000], "its standard error is wrong")
+        expect(lines == NUMBERS.splitlines(), "its standard error is wrong")
 
 
 def migration(cluster: Cluster) -> None:
     """A job that waits for its reader migrates, and a change of leader loses nothing either."""
-    with running(cluster, "moving", f"seq {COUNT}") as run:
+    # More than the logs of both containers hold, so that the job cannot end during its migration.
+    with running(cluster, "moving", "cat /data /data /data") as run:
         target = next(name for name in cluster.nodes if name != node_of(cluster, "moving"))
         cluster.godwit("job", "migrate", "moving", "--to", target)
         leader = cluster.leader()
         leader.kill()
         leader.start()
-        expect_printed(run, NUMBERS)
+        expect_printed(run, DATA * 3)
 
 
 def restored(cluster: Cluster, name: str, line: str) -> tuple[int, bytes, bytes]:
