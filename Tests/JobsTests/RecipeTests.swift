@@ -100,6 +100,14 @@ struct RecipeTests {
             ["setup.py", "fit/about.py", "x/a.c", "x/table"]
         ),
         (["setup.py": "setup(read(kind + '.txt'))", "needs/gpu.txt": ""], ["setup.py", "needs/gpu.txt"]),
+        (
+            [
+                "setup.py": "setup(load(f'{kind}.json'), read(join(name, 'VERSION')), data=['*.csv'], end='.py')",
+                "needs/gpu.json": "", "fit/VERSION": "", "fit/table.csv": "",
+            ],
+            ["setup.py", "needs/gpu.json", "fit/VERSION"]
+        ),
+        (["pyproject.toml": "[project]\n[tool.setuptools_scm]", "PKG-INFO": ""], ["pyproject.toml", "PKG-INFO"]),
         (["renv.lock": "{}", "DESCRIPTION": "", "fit.R": ""], ["renv.lock", "DESCRIPTION"]),
         (["pyproject.toml": "[tool.ruff]"], []), (["Requirements.TXT": "numpy"], ["Requirements.TXT"]),
         (["environment.yml": "dependencies: [numpy, {pip: [-r r.txt]}]", "r.txt": "a"], ["environment.yml", "r.txt"]),
@@ -230,6 +238,12 @@ struct RecipeTests {
         let original = try await key("v1-0-g1234567")
         #expect(try await key("v1-1-g7654321") == original)
         #expect(try await key("v2-0-g7654321") != original)
+    }
+
+    @Test(arguments: [("describe-name: v1.2", false), ("describe-name: $Format:%(describe)$", true)])
+    func anArchiveKeepsItsOwnVersion(archival: String, isReplaced: Bool) async throws {
+        let folder = ["pyproject.toml": "[project]\n[tool.setuptools_scm]", ".git_archival.txt": archival]
+        #expect(try await (recipe(folder).files?[".git_archival.txt"] != nil) == isReplaced)
     }
 
     @Test func theBaseFollowsTheFiles() async throws {

@@ -24,10 +24,16 @@ struct DefiningFiles {
     private(set) var isNative = false
     /// Whether a package takes its version from git's tags.
     private(set) var usesGitVersion = false
+    /// Whether the folder is an unpacked release, in which git or a build backend has recorded that version.
+    private(set) var isVersionedArchive = false
     /// Whether a dependency is in a git repository.
     private(set) var needsGit = false
     private var pending: [String] = []
     private var scanned: Set<String> = []
+    private lazy var filesByNameAndEnding: [String: [String]] = context.paths.filter(context.isFile).reduce(into: [:]) {
+        let name = Manifest.split($1).name
+        for part in Set([name, Self.ending(of: name)]) { $0[part, default: []].append($1) }
+    }
 
     init(for file: DependencyFile, in files: inout ContextReader) async throws {
         context = files.context
@@ -54,6 +60,11 @@ struct DefiningFiles {
             if isList { include(path, isScanned: false) }
         }
         try await scanPending(in: &files)
+        for path in ["PKG-INFO", ".git_archival.txt", ".git_archival.json"] where usesGitVersion {
+            guard context.isFile(path), try await !files.text(of: path).has("$Format:") else { continue }
+            include(path, isScanned: false)
+            isVersionedArchive = true
+        }
         guard isNative else { return }
         let sources = context.paths.filter { Self.nativeEndings.contains(where: $0.hasSuffix) }
         // A source can include any file beside it.
@@ -93,6 +104,9 @@ struct DefiningFiles {
             for word in Self.words(in: content, isPython: name == "setup.py") where !missing.contains(word) {
                 let found = folders.compactMap { context.resolve($0 + word) }
                 if found.isEmpty { missing.insert(word) }
+                if found.isEmpty, name == "setup.py", !word.contains("*") || String(Substring(line)).has("glob") {
+                    includeFiles(endingIn: word)
+                }
                 for (path, links) in found {
                     paths.formUnion(links)
                     let line = String(Substring(line))
@@ -105,6 +119,19 @@ struct DefiningFiles {
             }
         }
     }
+
+    /// Includes the files whose names a program can put together with this name or ending.
+    private mutating func includeFiles(endingIn word: String) {
+        let name = Manifest.split(word).name
+        let isPattern = name.hasPrefix(".") || name.contains(where: "%*".contains)
+        let part = isPattern ? Self.ending(of: name) : name
+        guard !["", ".py"].contains(part) else { return }
+        for path in filesByNameAndEnding[part] ?? [] where ![".md", ".rst"].contains(Self.ending(of: path)) {
+            include(path, isScanned: false)
+        }
+    }
+
+    private static func ending(of name: String) -> String { name.lastIndex(of: ".").map { String(name[$0...]) } ?? "" }
 
     private mutating func add(file: String, namedIn origin: String, _ line: String) {
         let isProse = [".md", ".rst"].contains(where: file.hasSuffix)

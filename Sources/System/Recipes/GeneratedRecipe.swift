@@ -20,6 +20,7 @@ struct GeneratedRecipe {
     private(set) var warnings: [String] = []
     /// Whether a step writes ``Recipe/activationPath``.
     private(set) var hasActivation = false
+    private(set) var lacksGitVersion = false
     private(set) var increment: Recipe.Increment?
 
     init(_ options: BuildOptions, for job: Recipe.Job, reader: inout ContextReader) async throws {
@@ -158,8 +159,9 @@ struct GeneratedRecipe {
         }
         var settings = settings
         var archival: [String: String] = [:]
-        if inputs.usesGitVersion {
-            options.gitVersion = options.gitVersion ?? job.gitVersion()
+        if inputs.usesGitVersion { options.gitVersion = options.gitVersion ?? job.gitVersion() }
+        lacksGitVersion = inputs.usesGitVersion && options.gitVersion == nil
+        if inputs.usesGitVersion, !(lacksGitVersion && inputs.isVersionedArchive) {
             let description = options.gitVersion ?? "0.0-0-g0000000"
             let tag = description.split(separator: "-").dropLast(2).joined(separator: "-")
             archival = StepScripts.gitArchival(describedAs: description)

@@ -57,6 +57,8 @@ package struct Recipe: Sendable {
     package let options: BuildOptions
     /// Whether the image needs the variables that its last step has written to ``activationPath``.
     package let hasActivation: Bool
+    /// Whether a package takes its version from git's tags, and neither the options nor the job have named one.
+    package let lacksGitVersion: Bool
     /// Nil if the image is always built from its base.
     package let increment: Increment?
     /// The SHA-256 of the options and of the files that define the image; it does not cover the content of the bases.
@@ -109,6 +111,7 @@ package struct Recipe: Sendable {
             files = nil
             self.options = options
             hasActivation = false
+            lacksGitVersion = false
             increment = nil
             summary = file
             warnings = Self.warnings(about: parsed, named: file, copiesAll: named.contains("."), options)
@@ -120,6 +123,7 @@ package struct Recipe: Sendable {
             let generated = try await GeneratedRecipe(options, for: job, reader: &reader)
             self.options = generated.options
             hasActivation = generated.hasActivation
+            lacksGitVersion = generated.lacksGitVersion
             increment = generated.increment
             source = generated.text
             parsed = try Dockerfile(source, named: "`base`", in: context, options: options)
