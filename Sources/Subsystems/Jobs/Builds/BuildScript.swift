@@ -23,8 +23,19 @@ struct BuildScript {
     private static let offlineDefaults = [
         "PIP_RETRIES": "0", "CONDA_REMOTE_MAX_RETRIES": "0", "APT_CONFIG": "\(Recipe.filesFolder)/offline-apt.conf",
     ]
-    /// How many builds in a row may each add a layer to an environment.
-    private static let incrementLimit = 16
+    /// Writes the image's layout to the working directory, and its digest to `/tmp/digest`.
+    ///
+    /// The layers stay uncompressed. gzip would take longer than most builds, for the base again in each of them.
+    private static let export = """
+        buildah push -q --disable-compression --format oci --digestfile /tmp/digest "$image" dir:blobs/sha256
+        read -r digest </tmp/digest || :
+        size=$(wc -c <blobs/sha256/manifest.json)
+        mv blobs/sha256/manifest.json "blobs/sha256/${digest#sha256:}"
+        rm blobs/sha256/version
+        echo '{"imageLayoutVersion":"1.0.0"}' >oci-layout
+        printf '{"schemaVersion":2,"manifests":[{"mediaType":"%s","digest":"%s","size":%s}]}' \\
+            application/vnd.oci.image.manifest.v1+json "$digest" "$size" >index.json
+        """
     /// The start of the line that announces the test.
     static let testMark = "TEST: "
 
@@ -120,28 +131,6 @@ struct BuildScript {
         ]
     }
 
-    /// The commands before and after a build that can continue from the project's last environment on this node.
-    ///
-    /// Lower layers keep what a later one removes, so an image that can be shared is always built whole.
-    private var incrementCommands: (before: [String], after: [String]) {
-        guard let increment = recipe.increment, let output = job.outputDataset, output.isPersonal else {
-            return ([], [])
-        }
-        let note = "\(Self.cacheFolder)/\(output)-\(increment.lineage.prefix(24))".quotedForShell
-        let before = """
-            marks=' \(increment.marks.joined(separator: " ")) ' depth=0 last=
-            [ ! -e \(note) ] || read -r last lastBase lastDepth lastMarks <\(note) || last=
-            for mark in $lastMarks; do case $marks in *" $mark "*) ;; *) last= ;; esac; done
-            if [ -n "$last" ] && [ "$lastBase" = "$base" ] && [ "$lastDepth" -lt \(Self.incrementLimit) ]; then
-                echo 'It continues from the last environment.'
-                depth=$((lastDepth + 1)) dockerfile=/tmp/Dockerfile
-                printf 'FROM %s\\n%s' "$last" \(increment.steps.quotedForShell) >$dockerfile
-            fi
-            """
-        let forget = job.files.pull == .always ? ["rm -f \(note)"] : []
-        return (forget + [before], [#"echo "$image $base $depth $marks" >\#(note)"#])
-    }
-
     /// Adds the variables that only the built environment can tell, with a second Dockerfile.
     private var activationCommands: [String] {
         guard recipe.hasActivation else { return [] }
@@ -194,7 +183,7 @@ struct BuildScript {
                 "buildah tag \"$base\" \(base.localName.quotedForShell)",
             ]
         }
-        // The layers stay uncompressed. gzip would take longer than most builds, for the base again in each of them.
+        let increment = IncrementScript(recipe.increment, of: job)
         return """
             set -e
             exec 2>&1
@@ -204,18 +193,12 @@ struct BuildScript {
             ln -s \(context.quotedForShell) /godwit/context
             \(bases.joined(separator: "\n"))
             dockerfile=/godwit/Dockerfile
-            \((incrementCommands.before + buildCommands).joined(separator: "\n"))
+            \(((increment?.choice ?? []) + buildCommands).joined(separator: "\n"))
             read -r image </tmp/id || :
-            \((incrementCommands.after + activationCommands + testCommands).joined(separator: "\n"))
+            \((activationCommands + testCommands).joined(separator: "\n"))
             cd \(BuildSettings.layoutFolder)
-            buildah push -q --disable-compression --format oci --digestfile /tmp/digest "$image" dir:blobs/sha256
+            \(increment?.export(otherwise: Self.export) ?? Self.export)
             read -r digest </tmp/digest || :
-            size=$(wc -c <blobs/sha256/manifest.json)
-            mv blobs/sha256/manifest.json "blobs/sha256/${digest#sha256:}"
-            rm blobs/sha256/version
-            echo '{"imageLayoutVersion":"1.0.0"}' >oci-layout
-            printf '{"schemaVersion":2,"manifests":[{"mediaType":"%s","digest":"%s","size":%s}]}' \\
-                application/vnd.oci.image.manifest.v1+json "$digest" "$size" >index.json
             echo "Built $digest."
 
             """
