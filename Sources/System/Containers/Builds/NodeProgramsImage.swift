@@ -32,8 +32,7 @@ struct NodeProgramsImage {
                 libraryFolders.insert(FileSystem.parent(of: library))
             }
         }
-        files[Self.certificates] = [Self.certificates, "/etc/pki/tls/certs/ca-bundle.crt"]
-            .first(where: FileSystem.exists)
+        files[Self.certificates] = BundledPrograms.machineCertificates
     }
 
     /// The path of a program that the machine has; those of Godwit's archive run only within the archive.
