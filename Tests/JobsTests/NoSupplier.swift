@@ -41,5 +41,6 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     func fetchCommit(of: GitSource, login: String?, into: String, for: JobID) throws -> GitCheckout {
         throw UnexpectedCall()
     }
+    func gitVersion(of: GitSource, login: String?, in: String, for: JobID) throws -> String? { throw UnexpectedCall() }
     func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) throws { throw UnexpectedCall() }
 }

@@ -153,11 +153,14 @@ final class ImageBuilder {
     private func plan(_ build: ImageBuild) async throws -> Plan {
         let user = try await submission.user()
         func plan(_ project: Project, _ key: String, _ recipe: Recipe?, origin: String) throws -> Plan {
-            Plan(
+            var options = recipe?.options ?? build.options
+            // The key makes the build wait for format 12. An earlier node would make another environment of the files.
+            if recipe == nil || recipe?.files != nil { options.usesCUDA = options.usesCUDA ?? false }
+            return Plan(
                 project: project,
                 output: try output ?? project.dataset(.image, of: user),
                 key: key,
-                options: recipe?.options ?? build.options,
+                options: options,
                 summary: recipe?.summary ?? origin
             ) { origin }
         }
@@ -173,7 +176,7 @@ final class ImageBuilder {
             }
             let name = source.repository.split(separator: "/").last ?? ""
             let project = Project(named: String(name.dropLast(name.hasSuffix(".git") ? 4 : 0)))
-            let key = try RunningDigest.of(text: "\(source) \(build.optionsText)")
+            let key = try RunningDigest.of(text: "git \(source) \(build.optionsText)")
             return try plan(project, key, nil, origin: source.description)
         case .dataset(let version):
             let recipe = try await recipe(of: build, in: version)
@@ -216,9 +219,7 @@ final class ImageBuilder {
     }
 
     private func recipe(of build: ImageBuild, in snapshot: FolderSnapshot, named name: String) async throws -> Recipe {
-        if build.options.file == nil, build.options.isEnvironmentOnly { try snapshot.requireOwnEnvironment() }
-        let version = { snapshot.gitVersion.flatMap { BuildOptions.isGitVersion($0) ? $0 : nil } }
-        return try await recipe(of: build, named: name, snapshot.manifest, gitVersion: version) {
+        try await recipe(of: build, named: name, snapshot.manifest, FolderOrigin(of: snapshot)) {
             try snapshot.read($0, limit: Recipe.fileLimit)
         }
     }
@@ -231,7 +232,8 @@ final class ImageBuilder {
         var found: Recipe?
         _ = try await transfer.retrying(.download) { agent, opened in
             let (manifest, read) = try await transfer.manifest(of: opened, through: agent)
-            found = try await recipe(of: build, named: version.description, manifest) { path in
+            let origin = submission.builds.origins[version] ?? FolderOrigin()
+            found = try await recipe(of: build, named: version.description, manifest, origin) { path in
                 guard let index = manifest.entries.firstIndex(where: { $0.path == path && $0.size > 0 }) else {
                     return []
                 }
@@ -254,42 +256,20 @@ final class ImageBuilder {
         of build: ImageBuild,
         named name: String,
         _ manifest: Manifest,
-        gitVersion: @escaping () -> String? = { nil },
+        _ origin: FolderOrigin,
         read: @escaping (String) async throws -> [UInt8]
     ) async throws -> Recipe {
+        if build.options.file == nil, build.options.isEnvironmentOnly { try origin.requireOwnEnvironment(manifest) }
         var job = Recipe.Job()
         job.command = build.command
         job.hasGPUs = build.hasGPUs
-        job.gitVersion = gitVersion
+        job.gitVersion = { origin.gitVersion().flatMap { BuildOptions.isGitVersion($0) ? $0 : nil } }
         do {
             let recipe = try await Recipe(build.options, manifest: manifest, for: job, read: read)
             for warning in recipe.warnings { submission.builds.report(.note(withoutFinalPeriod(warning))) }
             return recipe
         } catch let error as RecipeError {
             throw RPCFailure.local("cannot build an image from \(name): \(error)")
-        }
-    }
-}
-
-extension FolderSnapshot {
-    /// Refuses a member of a uv workspace, whose lock file and other members are outside the folder.
-    fileprivate func requireOwnEnvironment() throws {
-        let own = ["Dockerfile", "Containerfile", "uv.lock"]
-        guard let names = path?.split(separator: "/"), !manifest.entries.contains(where: { own.contains($0.path) })
-        else {
-            return
-        }
-        for depth in names.indices.reversed() {
-            let top = "/" + names[..<depth].joined(separator: "/")
-            let member = names[depth...].joined(separator: "/")
-            guard let lock = try? LocalFiles.read(top + "/uv.lock", limit: Recipe.fileLimit),
-                case let lines = String(decoding: lock, as: UTF8.self).split(separator: "\n"),
-                ["editable", "virtual"].contains(where: { lines.contains("source = { \($0) = \"\(member)\" }") })
-            else { continue }
-            throw RPCFailure.local(
-                "this folder's packages are locked in \(top)/uv.lock; run that project, with --project \(top) "
-                    + "--workdir \(Recipe.projectFolder)/\(member)"
-            )
         }
     }
 }

@@ -79,6 +79,7 @@ extension Submission {
     package func run(
         _ project: Project,
         version: Int,
+        origin: FolderOrigin? = nil,
         allowInfeasible: Bool = false,
         idempotencyKey: String? = nil,
         willSubmit: () -> Void = {}
@@ -93,6 +94,7 @@ extension Submission {
             job.results = (try project.dataset(.results, of: user), project.fetchedPaths)
         }
         var submission = self
+        submission.builds.origins[code] = origin
         do throws(DocumentProblems) {
             submission.source.content = Data(try job.text(completing: YAMLDocument.read(Array(source.content))).utf8)
         } catch {

@@ -28,6 +28,8 @@ package struct BuildFrontEnd {
     package var cacheFolder: String?
     /// A version whose files can be read locally.
     var uploaded: (version: DatasetVersionID, snapshot: FolderSnapshot)?
+    /// What another program has reported about the versions that it has uploaded.
+    var origins: [DatasetVersionID: FolderOrigin] = [:]
 }
 
 extension Submission {

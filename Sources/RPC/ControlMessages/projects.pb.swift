@@ -44,6 +44,15 @@ package nonisolated struct WireProjectRequest: Sendable {
   /// as in JobSubmitRequest
   package var isFollowed: Bool = false
 
+  /// what `git describe --tags --long` prints in the folder
+  package var gitVersion: String = String()
+
+  /// the folder above it whose uv.lock names it as a member
+  package var workspace: String = String()
+
+  /// its path in that folder
+  package var member: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package init() {}
@@ -149,7 +158,7 @@ fileprivate nonisolated let _protobuf_package = "godwit.v1"
 
 nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".ProjectRequest"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}project\0\u{1}fetch\0\u{1}version\0\u{3}allow_infeasible\0\u{3}utc_offset_minutes\0\u{3}is_followed\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}project\0\u{1}fetch\0\u{1}version\0\u{3}allow_infeasible\0\u{3}utc_offset_minutes\0\u{3}is_followed\0\u{3}git_version\0\u{1}workspace\0\u{1}member\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -163,6 +172,9 @@ nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._
       case 4: try { try decoder.decodeSingularBoolField(value: &self.allowInfeasible) }()
       case 5: try { try decoder.decodeSingularSInt32Field(value: &self.utcOffsetMinutes) }()
       case 6: try { try decoder.decodeSingularBoolField(value: &self.isFollowed) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.gitVersion) }()
+      case 8: try { try decoder.decodeSingularStringField(value: &self.workspace) }()
+      case 9: try { try decoder.decodeSingularStringField(value: &self.member) }()
       default: break
       }
     }
@@ -187,6 +199,15 @@ nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if self.isFollowed != false {
       try visitor.visitSingularBoolField(value: self.isFollowed, fieldNumber: 6)
     }
+    if !self.gitVersion.isEmpty {
+      try visitor.visitSingularStringField(value: self.gitVersion, fieldNumber: 7)
+    }
+    if !self.workspace.isEmpty {
+      try visitor.visitSingularStringField(value: self.workspace, fieldNumber: 8)
+    }
+    if !self.member.isEmpty {
+      try visitor.visitSingularStringField(value: self.member, fieldNumber: 9)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -197,6 +218,9 @@ nonisolated extension WireProjectRequest: SwiftProtobuf.Message, SwiftProtobuf._
     if lhs.allowInfeasible != rhs.allowInfeasible {return false}
     if lhs.utcOffsetMinutes != rhs.utcOffsetMinutes {return false}
     if lhs.isFollowed != rhs.isFollowed {return false}
+    if lhs.gitVersion != rhs.gitVersion {return false}
+    if lhs.workspace != rhs.workspace {return false}
+    if lhs.member != rhs.member {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

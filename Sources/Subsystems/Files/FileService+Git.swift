@@ -13,6 +13,31 @@ extension FileService {
         into folder: String,
         for id: JobID
     ) async throws -> GitCheckout {
+        let checkout = try await withGit(login: login, for: id) {
+            try await $0.fetch(source, into: folder, sizeLimit: $1)
+        }
+        try await requireSpace(for: id, keeping: folder)
+        return checkout
+    }
+
+    /// What `git describe` says about a source; nil if it has no tag.
+    package func gitVersion(
+        of source: GitSource,
+        login: String?,
+        in scratch: String,
+        for id: JobID
+    ) async throws
+        -> String?
+    {
+        try await withGit(login: login, for: id) { try await $0.version(of: source, in: scratch, sizeLimit: $1) }
+    }
+
+    /// Gives `body` a client with the rights of the job's owner, and the size that it may download.
+    private func withGit<Value: Sendable>(
+        login: String?,
+        for id: JobID,
+        _ body: @Sendable (GitClient, ByteCount) async throws -> Value
+    ) async throws -> Value {
         let job = try await record(id)
         var credentials: [UInt8]?
         if let login { credentials = try await secret(login, of: job) }
@@ -27,12 +52,10 @@ extension FileService {
             GitClient.sizeLimit,
             store.space.map { .bytes($0.available.rawValue / 3) } ?? GitClient.sizeLimit
         )
-        let checkout = try await retries.run {
-            do { return try await git.fetch(source, into: folder, sizeLimit: limit) } catch let error as GitError {
+        return try await retries.run {
+            do { return try await body(git, limit) } catch let error as GitError {
                 throw FileProblem(error.description, isTransient: error.isTransient)
             }
         }
-        try await requireSpace(for: id, keeping: folder)
-        return checkout
     }
 }

@@ -52,9 +52,13 @@ extension Endpoint {
         let file = try await JobFileUpload(.with { $0.utcOffsetMinutes = request.utcOffsetMinutes }, call)
         var submission = file.submission
         submission.isFollowed = request.isFollowed
+        var origin = FolderOrigin()
+        origin.gitVersion = { request.gitVersion }
+        origin.workspace = { request.workspace.isEmpty ? nil : (request.workspace, request.member) }
         let reply = try await submission.run(
             project,
             version: Int(request.version),
+            origin: origin,
             allowInfeasible: request.allowInfeasible,
             idempotencyKey: call.idempotencyKey
         )

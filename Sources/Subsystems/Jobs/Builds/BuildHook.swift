@@ -36,11 +36,16 @@ struct BuildHook: JobHook {
             source = (try await tryOnThread { try SourceFolder(PathDescriptor(folder)).manifest { _, _ in } }, folder)
             plan.buildMounts.append(try Self.mount(folder, at: BuildSettings.sourceFolder))
         }
-        let recipe = try await Self.recipe(
-            build.options,
-            of: source,
-            isConfidential: record.specification.allowedSites != nil
-        )
+        let isConfidential = record.specification.allowedSites != nil
+        var recipe = try await Self.recipe(build.options, of: source, isConfidential: isConfidential)
+        if recipe.lacksGitVersion, case .git(var repository) = build.source {
+            repository.reference = checkout?.commit
+            var options = build.options
+            options.gitVersion = try await host.supplier
+                .gitVersion(of: repository, login: build.login, in: lease.scratch + "/history", for: record.id)
+                .flatMap { BuildOptions.isGitVersion($0) ? $0 : nil }
+            recipe = try await Self.recipe(options, of: source, isConfidential: isConfidential)
+        }
         let incomplete = recipe.readPaths(among: checkout?.incompletePaths ?? [], folder: build.options.folder)
         if !incomplete.isEmpty {
             let message =
@@ -50,7 +55,7 @@ struct BuildHook: JobHook {
                 throw CancellationError()
             }
         }
-        if record.specification.allowedSites == nil {
+        if !isConfidential {
             for warning in recipe.warnings.prefix(10) { await context.recordEvent(JobEvent(.warned, warning)) }
         }
         for (index, base) in recipe.bases.enumerated() {

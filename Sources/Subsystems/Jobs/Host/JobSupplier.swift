@@ -17,6 +17,8 @@ package protocol JobSupplier: Sendable {
         into folder: String,
         for job: JobID
     ) async throws -> GitCheckout
+    /// What `git describe` says about a source, whose history is downloaded to `scratch`; nil if it has no tag.
+    func gitVersion(of source: GitSource, login: String?, in scratch: String, for job: JobID) async throws -> String?
     /// The input files of a new container, and `environment` with the container's secrets added.
     ///
     /// `container` names an init container or a sidecar; nil is the main container.

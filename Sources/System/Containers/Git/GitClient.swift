@@ -18,6 +18,7 @@ package struct GitClient: Sendable {
     private static let entryLimit = 1_000_000
     /// How far behind a branch or tag a commit is looked for, if the server sends none by its ID.
     private static let searchDepth = 1000
+    private static let historyDepth = 1_000_000
     private static let lfsHeader = Array("version https://git-lfs.github.com/spec/".utf8)
 
     private let login: [UInt8]?
@@ -41,12 +42,9 @@ package struct GitClient: Sendable {
     @concurrent
     package func fetch(_ source: GitSource, into folder: String, sizeLimit: ByteCount) async throws -> GitCheckout {
         let scratch = folder + ".git"
-        try FileSystem.removeAll(scratch)
-        try FileSystem.createFolder(scratch, mode: 0o700)
         defer { try? FileSystem.removeAll(scratch) }
-        let git = program(for: source, in: scratch, sizeLimit: sizeLimit.rawValue)
-        try await git.run(["init", "--quiet", "--template="])
-        let commit = try await download(source, with: git)
+        let git = try await newRepository(for: source, in: scratch, sizeLimit: sizeLimit)
+        let commit = try await download(source, with: git, withHistory: false)
         let tree = "\(commit):\(source.folder ?? "")"
         guard try await git.answer(["cat-file", "-t", tree]) == "tree" else {
             throw GitError(
@@ -65,6 +63,29 @@ package struct GitClient: Sendable {
         let incomplete = Self.incompletePaths(among: entries, in: files)
         try FileSystem.move(files, to: folder, durably: false)
         return GitCheckout(commit: commit, incompletePaths: incomplete)
+    }
+
+    /// The newest tag with a number, the commits since, and the commit, as in `v1.2-3-g1234567`; nil if there is none.
+    ///
+    /// The history is downloaded to `scratch`, which is deleted afterwards.
+    @concurrent
+    package func version(of source: GitSource, in scratch: String, sizeLimit: ByteCount) async throws -> String? {
+        defer { try? FileSystem.removeAll(scratch) }
+        let git = try await newRepository(for: source, in: scratch, sizeLimit: sizeLimit)
+        let commit = try await download(source, with: git, withHistory: true)
+        return try await git.answer(["describe", "--tags", "--long", "--match", "*[0-9]*", commit])
+    }
+
+    private func newRepository(
+        for source: GitSource,
+        in folder: String,
+        sizeLimit: ByteCount
+    ) async throws -> GitProgram {
+        try FileSystem.removeAll(folder)
+        try FileSystem.createFolder(folder, mode: 0o700)
+        let git = program(for: source, in: folder, sizeLimit: sizeLimit.rawValue)
+        try await git.run(["init", "--quiet", "--template="])
+        return git
     }
 
     private func program(for source: GitSource, in folder: String?, sizeLimit: Int64) -> GitProgram {
@@ -102,11 +123,12 @@ package struct GitClient: Sendable {
         )
     }
 
-    /// Downloads the source's commit without its history, and returns its ID.
-    private func download(_ source: GitSource, with git: GitProgram) async throws -> String {
+    /// Downloads the source's commit, alone or with its history and all tags, and returns its ID.
+    private func download(_ source: GitSource, with git: GitProgram, withHistory: Bool) async throws -> String {
         // A depth also rules out git's "dumb" protocol, which writes any number of files.
         func fetch(depth: Int, _ names: [String]) async throws {
-            let options = ["--quiet", "--no-tags", "--no-recurse-submodules", "--depth=\(depth)"]
+            let extent = withHistory ? ["--tags", "--depth=\(Self.historyDepth)"] : ["--no-tags", "--depth=\(depth)"]
+            let options = ["--quiet", "--no-recurse-submodules"] + extent
             try await git.run(["fetch"] + options + ["--", source.repository] + names)
         }
         if let commit = source.commit {

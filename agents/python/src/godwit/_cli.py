@@ -118,6 +118,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--time-limit", type=_run.duration, metavar="DURATION", help="end the job after it has run this long")
     add("--account", metavar="NAME", help="the account that it runs in")
     add("--entrypoint", metavar="PROGRAM", help="a program that gets the command as its arguments")
+    add("-w", "--workdir", metavar="PATH", help="the working directory; default: /project")
     add("--dataset", action="append", default=[], metavar="NAME[@VERSION][:TARGET]", help="mount it, at /data/NAME")
     add("-e", "--env", action="append", default=[], metavar="NAME[=TEXT]", help="set or pass on a variable")
     add("--secret", action="append", default=[], metavar="[VARIABLE=]NAME", help="provide one of your secrets")

@@ -7,7 +7,7 @@ import json
 import math
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +18,7 @@ from ._files import Dataset, Progress, Volume, copy, upload
 from ._http import Connection, segment
 from ._ignore import Rules
 from ._jobs import ENDED, Job, ending
+from ._origin import origin
 
 
 @dataclass(frozen=True)
@@ -27,6 +28,7 @@ class Project:
     name: str
     version: int
     fetch: tuple[str, ...]
+    _origin: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
 
 
 class Client:
@@ -65,7 +67,7 @@ class Client:
         paths = tuple(Path(path).as_posix() for path in ([fetch] if isinstance(fetch, str) else fetch))
         place = self.request("GET", f"/projects/{segment(root.name or 'project')}", fetch=paths)
         version = upload(self._connection, place["dataset"], root, Rules.of_project(root), self._progress)
-        return Project(root.name or "project", version, paths)
+        return Project(root.name or "project", version, paths, origin(root))
 
     def submit(
         self,
@@ -89,7 +91,7 @@ class Client:
         offset = datetime.datetime.now().astimezone().utcoffset() or datetime.timedelta()
         query: JSON = {"allowInfeasible": allow_infeasible, "utcOffsetMinutes": int(offset.total_seconds() / 60)}
         if project:
-            query |= {"version": project.version, "fetch": project.fetch}
+            query |= {"version": project.version, "fetch": project.fetch} | project._origin
         path = f"/projects/{segment(project.name)}/runs" if project else "/jobs"
         post = functools.partial(self._connection.json, "POST", path, body, idempotency_key, **query)
         try:

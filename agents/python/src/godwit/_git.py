@@ -9,13 +9,25 @@ from dataclasses import dataclass
 from pathlib import Path
 
 
-def _paths(folder: Path, *options: str) -> list[str]:
+def _output(folder: Path, *arguments: str) -> str:
     # A git hook sets variables for its own repository. The monitor is a program that a repository could name.
     is_kept = re.compile("(?!GIT_)|GIT_CONFIG").match
     variables = {name: value for name, value in os.environ.items() if is_kept(name)}
-    command = ["git", "-C", str(folder), "-c", "core.fsmonitor=false", "ls-files", "-z", *options]
+    command = ["git", "-C", str(folder), "-c", "core.fsmonitor=false", *arguments]
     done = subprocess.run(command, env=variables, input=b"", capture_output=True, timeout=300, check=True)
-    return done.stdout.decode(errors="replace").split("\0")[:-1]
+    return done.stdout.decode(errors="replace")
+
+
+def _paths(folder: Path, *options: str) -> list[str]:
+    return _output(folder, "ls-files", "-z", *options).split("\0")[:-1]
+
+
+def describe(folder: Path) -> str | None:
+    """The newest tag with a number, the commits since, and the commit; None if there is none."""
+    try:
+        return _output(folder, "describe", "--tags", "--long", "--match", "*[0-9]*").strip()
+    except (OSError, subprocess.SubprocessError):
+        return None
 
 
 @dataclass(frozen=True)

@@ -90,6 +90,7 @@ def document(options: argparse.Namespace) -> JSON:
         image=options.image,
         command=None if options.entrypoint is None else [*filter(None, [options.entrypoint]), *options.command],
         arguments=options.command if options.entrypoint is None else None,
+        workingDirectory=options.workdir,
         env=_given(**variables),
         secrets=secrets,
         volumes=volumes,

@@ -2,13 +2,17 @@
 
 import functools
 import hashlib
+import json
 import os
+import shutil
 import subprocess
 
 from cluster import Cluster
+from delivery.repositories import GitServer, Repository
 from expectations import expect, expect_equal
 from images.jobs import restart
 from images.package_index import mirror_setting, serve_index
+from laptops.laptop import laptop_of
 from projects.workstation import Project, python_project
 
 PROJECT = "[project]\nname = 'fit'\nversion = '1'\nrequires-python = '>=3.11'\ndependencies = ['served']\n"
@@ -103,6 +107,36 @@ def version_and_list(cluster: Cluster) -> None:
         expect_equal("the versions", python(folder, f"import fit; print(fit.version); {SERVED}"), f"1.2.0\n{version}")
 
 
+def version_from_elsewhere(cluster: Cluster) -> None:
+    """The version from git reaches the build of a git URL, and that of the Python client."""
+    text = SETUPTOOLS + "[project]\nname = 'fit'\ndynamic = ['version']\n[tool.setuptools_scm]\n"
+    files = {"pyproject.toml": text, "src/fit.py": ""}
+    command = ["python", "-c", "import importlib.metadata as m; print('is', m.version('fit').partition('+')[0])"]
+    folder, server = project(cluster, "remote", files), GitServer(cluster, "versions")
+    repository = Repository(server, "fit")
+    shutil.rmtree(repository.folder)
+    shutil.copytree(folder.folder, repository.folder)
+    repository.git("init", "--initial-branch=main")
+    repository.git("add", "--all")
+    repository.git("commit", "--message", "one")
+    repository.git("tag", "v1.2.0")
+    repository.git("commit", "--allow-empty", "--message", "two")
+    with server.running():
+        job = {"name": "from-url", "image": {"build": repository.url}, "command": command}
+        cluster.godwit("job", "submit", "-", "--wait", text=json.dumps(job))
+    expect_equal("the version of the URL", cluster.godwit("job", "logs", "from-url").strip(), "is 1.2.1.dev1")
+    laptop = laptop_of(cluster)
+    laptop.commands = f"{laptop.commands}:/usr/bin"
+    shutil.copytree(repository.folder, laptop.home / "cloned")
+    laptop.project("cloned", {})
+    said = laptop.godwit("run", "--project", ".", "--", *command)
+    expect("is 1.2.1.dev1" in said, f"the Python client gives another version: {said}")
+    laptop.project("top", {"uv.lock": 'source = { editable = "libs/a" }\r\n'})
+    laptop.project("top/libs/a", files)
+    said = laptop.godwit("run", "--project", ".", "--", "true", status=1)
+    expect("--workdir /project/libs/a" in said, f"a member of a workspace gets no remedy: {said}")
+
+
 def poetry(cluster: Cluster) -> None:
     """Poetry installs the dependencies of a project that is no package."""
     text = "[tool.poetry]\npackage-mode = false\n[tool.poetry.dependencies]\npython = '^3.11'\nserved = '<2'\n"
@@ -138,4 +172,7 @@ def file_times(cluster: Cluster) -> None:
         expect_equal("the times", (int(output), (folder.folder / "result").stat().st_mtime), (seconds, seconds))
 
 
-CHECKS = (uv_lock, added_package, local_source, version_and_list, poetry, script, entry_point, file_times)
+CHECKS = (
+    *(uv_lock, added_package, local_source, version_and_list, version_from_elsewhere),
+    *(poetry, script, entry_point, file_times),
+)
