@@ -64,14 +64,3 @@ jobs:
         with:
           name: logs
           path: /tmp/godwit-test.*/*.log
-
-  generated:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
-    container: swift:6.3.1-bookworm
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - run: apt-get update && apt-get install --yes --no-install-recommends protobuf-compiler
-      - run: proto/generate --check

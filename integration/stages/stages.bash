@@ -10,7 +10,7 @@ Default stages:
 
   prerequisites  Debian packages that are missing, ruff, mypy, the clouds' SDKs, Playwright, Biome, actionlint, and CRIU and wireguard-go beside the system
   build          everything; warnings are errors. It reuses a part of the quickstart's build
-  format         swift format, shellcheck, ruff, tsc, Biome and actionlint find nothing
+  format         swift format, shellcheck, ruff, tsc, Biome and actionlint find nothing, and the code of proto/ is up to date
   tidy           the repository's own rules: layers, imports, purity, comments, layout, links
   client         the Python package: mypy --strict, and its unit tests
   sdks           the providers for Azure, Google Cloud and OpenNebula: mypy --strict with their SDKs, and a site in each stand-in
@@ -96,6 +96,8 @@ export SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=8
 # that their threads do not disturb each other: TidyTests holds them to that. What they have of C is a system call here and there.
 readonly watched='TLSTests ImageStoreTests LinuxSystemTests GPUTests'
 
+readonly micromamba_folder=${XDG_CACHE_HOME:-$HOME/.cache}/godwit/micromamba
+PATH+=:$micromamba_folder/bin
 readonly ruff_release=ruff==0.17.8
 readonly ruff_folder=${XDG_CACHE_HOME:-$HOME/.cache}/godwit/$ruff_release
 readonly actionlint_release=actionlint=1.7.12
@@ -188,16 +190,23 @@ prerequisites() {
 install_sdks() { integration/stages/providers/with-stand-ins --install; }
 
 install_tools() {
+    # Some linters come from conda-forge.
+    if [[ -z $(command -v micromamba) ]]; then
+        mkdir -p "$micromamba_folder"
+        curl --fail --silent --show-error --location \
+            "https://conda.anaconda.org/conda-forge/linux-${HOSTTYPE/x86_/}/micromamba-2.3.3-0.tar.bz2" |
+            tar --extract --bzip2 --directory "$micromamba_folder" bin/micromamba
+    fi
     integration/scenarios/python/web/tools install
     # Debian 12 has no ruff.
     if [[ ! -x $ruff_folder/bin/ruff ]]; then
         /usr/bin/python3 -m venv "$ruff_folder"
         "$ruff_folder/bin/pip" install --quiet --disable-pip-version-check "$ruff_release"
     fi
-    if [[ ! -x $actionlint_folder/bin/actionlint && -n $(command -v micromamba) ]]; then
+    if [[ ! -x $actionlint_folder/bin/actionlint ]]; then
         micromamba create --quiet --yes --prefix "$actionlint_folder" --channel conda-forge "$actionlint_release"
     fi
-    if [[ ! -x $scanner_folder/bin/osv-scanner && -n $(command -v micromamba) ]]; then
+    if [[ ! -x $scanner_folder/bin/osv-scanner ]]; then
         micromamba create --quiet --yes --prefix "$scanner_folder" --channel conda-forge "$scanner_release"
     fi
 }
@@ -210,11 +219,8 @@ format() {
         xargs -d '\n' shellcheck --external-sources --check-sourced
     "$ruff_folder/bin/ruff" check --no-cache agents integration
     integration/scenarios/python/web/tools lint
-    if [[ -x $actionlint_folder/bin/actionlint ]]; then
-        "$actionlint_folder/bin/actionlint" .github/workflows/*
-    else
-        echo 'not tried: actionlint (install micromamba to get it)'
-    fi
+    "$actionlint_folder/bin/actionlint" .github/workflows/*
+    proto/generate --check
 }
 
 tidy() {
@@ -233,6 +239,7 @@ client() {
     "$tools/bin/mypy" --config-file agents/python/pyproject.toml --cache-dir "$tools/cache" agents/python/{src,tests}
     # This finds a function that Windows lacks.
     "$tools/bin/mypy" --config-file agents/python/pyproject.toml --cache-dir "$tools/cache/win32" --platform win32 agents/python/src
+    "$tools/bin/mypy" --check-untyped-defs --cache-dir "$tools/cache/batch" agents/batch/slurm-power
     bounded env PYTHONPATH=agents/python/src "$tools/bin/python" -B -m unittest discover --start-directory agents/python/tests
 }
 

@@ -54,7 +54,7 @@ def resolve(root: Path, path: PurePosixPath) -> PurePosixPath:
 
 def links_to_files(root: Path, work: Path, folder: PurePosixPath, real: PurePosixPath) -> dict[str, str]:
     """The links that make a call's files appear at their paths. The files themselves never enter the image."""
-    links = {}
+    links: dict[str, str] = {}
     for entry in sorted((work / folder.relative_to("/")).iterdir()):
         path, place = folder / entry.name, real / entry.name
         if path == PurePosixPath("/tmp"):

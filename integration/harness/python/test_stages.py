@@ -19,6 +19,7 @@ slow_checks() { printf '%s\\n' 'hpc/a debug 1' 'hpc/b debug 1' 'fuzz debug 90'; 
 step() {
     [[ $1 != "${HANGS:-}" ]] || bounded python3 -c 'import time; open("../hangs", "w"); time.sleep(100)'
     [[ $1 != "${FAILS:-}" ]]
+    [[ -z ${SHAKY:-} ]] || echo "shaky: $SHAKY ran out of time"
     echo "$1 $GODWIT_FIRST_SEED" >>../passed
 }
 prerequisites() { :; }
@@ -57,6 +58,12 @@ class StageTests(unittest.TestCase):
         self.output = process.communicate(timeout=60)[0]
         self.assertEqual(process.returncode, status, self.output)
         return dict(map(str.split, (self.folder / "passed").read_text().splitlines()))
+
+    def test_a_repeated_retry_fails(self) -> None:
+        self.passes("fuzz", SHAKY="One")
+        self.passes("fuzz", SHAKY="Other")
+        self.passes("fuzz", status=1, SHAKY="One")
+        self.assertIn("One has again passed only on its retry", self.output)
 
     def test_all_resumes_after_ctrl_c_and_then_begins_anew(self) -> None:
         process = self.start("--all", HANGS="b")
