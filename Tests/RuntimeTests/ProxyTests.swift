@@ -136,24 +136,24 @@ struct ProxyTests {
 
     @Test func `A request that is connecting when the only server is disabled waits for it`() async throws {
         let folder = "/tmp/godwit-frozen-\(getpid())"
-        let proxy = ProxyProcess(ProxySettings(folder: folder, address: address, httpPort: 8787, httpsPort: 0)) { _ in }
+        let proxy = ProxyProcess(ProxySettings(folder: folder, address: address, httpPort: 8777, httpsPort: 0)) { _ in }
         let group = MultiThreadedEventLoopGroup.singleton
         do {
             let parsed = ClusterModel.IPv4Address(address)
             let host = try #require(parsed)
             var configuration = ProxyConfiguration()
             configuration.pools = [
-                .init(serviceID: "a", servers: [.init(name: "x", address: host, port: 8788, isEnabled: true)])
+                .init(serviceID: "a", servers: [.init(name: "x", address: host, port: 8778, isEnabled: true)])
             ]
-            configuration.pools[0].tcpPort = 8789
+            configuration.pools[0].tcpPort = 8779
             let before = try await ServerBootstrap(group: group).serverChannelOption(
                 .socketOption(.so_reuseaddr),
                 value: 1
             )
-            .bind(host: address, port: 8788).get()
+            .bind(host: address, port: 8778).get()
             try await ClusterBench.until { [configuration] in await proxy.apply(configuration).isFullyApplied }
             try await before.close()
-            let client = try await ClientBootstrap(group: group).connect(host: address, port: 8789).get()
+            let client = try await ClientBootstrap(group: group).connect(host: address, port: 8779).get()
             defer { client.close(promise: nil) }
             try await ClusterBench.until {
                 let sample = await proxy.sample()?["a"]
@@ -172,7 +172,7 @@ struct ProxyTests {
             .childChannelInitializer { channel in
                 arrived.withLock { $0 = true }
                 return channel.eventLoop.makeSucceededVoidFuture()
-            }.bind(host: address, port: 8788).get()
+            }.bind(host: address, port: 8778).get()
             defer { after.close(promise: nil) }
             try await ClusterBench.until {
                 let isHeld = await proxy.sample()?["a"]?.waiting == 1
