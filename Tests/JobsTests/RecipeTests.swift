@@ -108,6 +108,7 @@ struct RecipeTests {
             ["setup.py", "needs/gpu.json", "fit/VERSION"]
         ),
         (["pyproject.toml": "[project]\n[tool.setuptools_scm]", "PKG-INFO": ""], ["pyproject.toml", "PKG-INFO"]),
+        (["setup.py": "setup(read(join('needs', kind)))", "needs/run-base": ""], ["setup.py", "needs/run-base"]),
         (["renv.lock": "{}", "DESCRIPTION": "", "fit.R": ""], ["renv.lock", "DESCRIPTION"]),
         (["pyproject.toml": "[tool.ruff]"], []), (["Requirements.TXT": "numpy"], ["Requirements.TXT"]),
         (["environment.yml": "dependencies: [numpy, {pip: [-r r.txt]}]", "r.txt": "a"], ["environment.yml", "r.txt"]),
@@ -227,6 +228,12 @@ struct RecipeTests {
         let plain = try await recipe([file: "dependencies: []"])
         let forGPUs = try await recipe([file: "dependencies: []"], for: job("", hasGPUs: true))
         #expect((plain.key != forGPUs.key) == differs && (forGPUs.options.usesCUDA == true) == differs)
+    }
+
+    @Test(arguments: [(".python-version", "3.11", true), ("pyproject.toml", "requires-python = '>=3.10'", false)])
+    func condaChoosesPythonUnlessItIsPinned(file: String, text: String, isPinned: Bool) async throws {
+        let script = try await recipe(["environment.yml": "dependencies: [numpy]", file: text]).files?["conda-install"]
+        #expect(script?.contains("CONDA_PINNED_PACKAGES") == isPinned)
     }
 
     @Test func aNewTagBuildsAgainAndANewCommitDoesNot() async throws {

@@ -32,18 +32,23 @@ enum BaseImage {
         }
     }
 
-    /// The version of Python that a project asks for; nil if it does not.
-    static func pythonVersion(for file: DependencyFile?, in files: inout ContextReader) async throws -> String? {
-        let folder = file?.folder ?? ""
-        if let path = [folder + ".python-version", ".python-version"].first(where: files.context.isFile),
+    /// The version in `.python-version`, which conda is told too; nil if there is no such file.
+    static func pinnedPython(beside folder: String, in files: inout ContextReader) async throws -> String? {
+        guard let path = [folder + ".python-version", ".python-version"].first(where: files.context.isFile),
             let (word, line) = try await files.text(of: path).listedWords.first
-        {
-            guard let version = word.wholeMatch(of: /(?:c?python[-@]?)?(\d\.\d{1,3}(?:\.\d{1,3})?)/)?.1 else {
-                let message = "'\(word.prefix(80))' is no version of Python; write one such as 3.12, or set `base`"
-                throw RecipeError(message, in: path, line: line)
-            }
-            return String(version)
+        else { return nil }
+        guard let version = word.wholeMatch(of: /(?:c?python[-@]?)?(\d\.\d{1,3}(?:\.\d{1,3})?)/)?.1 else {
+            let message = "'\(word.prefix(80))' is no version of Python; write one such as 3.12, or set `base`"
+            throw RecipeError(message, in: path, line: line)
         }
+        return String(version)
+    }
+
+    /// The version of Python that a project asks for; nil if it does not.
+    private static func pythonVersion(for file: DependencyFile?, in files: inout ContextReader) async throws -> String?
+    {
+        let folder = file?.folder ?? ""
+        if let version = try await pinnedPython(beside: folder, in: &files) { return version }
         var texts = file.map { $0.isScript || $0.path.hasSuffix("pylock.toml") ? [$0.text] : [] } ?? []
         let names = (file?.manager.tool.companions ?? []) + DefiningFiles.packagingNames
         for path in names.map({ folder + $0 }) where files.context.isFile(path) {

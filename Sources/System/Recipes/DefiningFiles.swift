@@ -151,6 +151,12 @@ struct DefiningFiles {
             context.isFile
         )
         let isOwn = prefix == DependencyFile.folder(of: file) || folder.isEmpty
+        // A folder without code may hold lists whose names setup.py computes.
+        if file.hasSuffix("setup.py"), !isOwn, case let inner = context.closure(of: folder),
+            !inner.contains(where: { $0.hasSuffix(".py") })
+        {
+            paths.formUnion(inner)
+        }
         if Self.hasOption("-f", in: line) || ["find-links", "registry = ", "url = "].contains(where: line.has),
             packaging.isEmpty || isOwn
         {

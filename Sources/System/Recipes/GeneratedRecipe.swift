@@ -97,7 +97,7 @@ struct GeneratedRecipe {
             commands.append(#"export CONDA_OVERRIDE_CUDA="${CONDA_OVERRIDE_CUDA-\#(PackageManager.cudaVersion)}""#)
         }
         let namesPython = file.text.lines.contains { $0.prefix(200).contains(/[\s:\[,"']python\s*[=<>~!\d]/) }
-        if !namesPython, let version = try await BaseImage.pythonVersion(for: file, in: &reader) {
+        if !namesPython, let version = try await BaseImage.pinnedPython(beside: file.folder, in: &reader) {
             commands.append("export CONDA_PINNED_PACKAGES=python=\(version)")
         }
         return commands
