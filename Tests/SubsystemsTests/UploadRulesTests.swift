@@ -167,6 +167,8 @@ struct UploadRulesTests {
         try save(".gitignore", "\u{FEFF}\u{E4}\r\n", as: .utf16LittleEndian)
         try save(".godwitignore", "\u{FEFF}b\r\n.g*\r\n", as: .utf16BigEndian)
         #expect(try project.uploaded() == ["c"])
+        try save(".godwitignore", "\u{E4}\n", as: .isoLatin1)
+        #expect(throws: ContentError.self) { try project.uploaded() }
     }
 
     @Test func `Files that grow, shrink or go while a project is read do not stop it`() throws {

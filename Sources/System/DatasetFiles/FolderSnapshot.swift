@@ -61,6 +61,11 @@ package struct FolderSnapshot: Sendable {
         }
         stamps = Dictionary(entries.filter(\.isFile).map { ($0.path, $0.stamp) }) { $1 }
         for index in entries.indices where !rules.isProject { entries[index].stamp = "" }
+        // A folder can be a target of make too.
+        for index in entries.indices where rules.isProject && entries[index].kind == .folder {
+            let status = FileSystem.status("\(root.path)/\(entries[index].path)")
+            entries[index].stamp = status.map { "\($0.modified.rawValue)" } ?? ""
+        }
         manifest = try Manifest(entries: entries)
         guard manifest.fileCount == 0 else { return }
         let question =

@@ -36,8 +36,8 @@ package struct Manifest: Sendable {
         /// Whether the entry is a regular file.
         package var isFile: Bool { kind == .file || kind == .executable }
 
-        /// The modification time of a file, if the manifest has one.
-        package var modified: Timestamp? { isFile ? Int64(stamp).map { Timestamp(rawValue: $0) } : nil }
+        /// The modification time of a file or folder, if the manifest has one.
+        package var modified: Timestamp? { Int64(stamp).map { Timestamp(rawValue: $0) } }
 
         /// Whether it is a link that could lead out of the tree, by itself or through other links.
         ///

@@ -128,14 +128,6 @@ package struct PathPatterns: Sendable {
         return next == segments.count
     }
 
-    /// Converts a file of patterns from the UTF-16 that Windows PowerShell writes, or appends without a mark.
-    static func utf8(_ text: [UInt8]) -> [UInt8] {
-        let isLittleEndian = text.starts(with: [0xFF, 0xFE])
-        guard isLittleEndian || text.starts(with: [0xFE, 0xFF]) else { return text.filter { $0 != 0 } }
-        let units = stride(from: 0, to: text.count - 1, by: 2).map { UInt16(text[$0]) << 8 | UInt16(text[$0 + 1]) }
-        return Array(String(decoding: isLittleEndian ? units.map(\.byteSwapped) : units, as: UTF16.self).utf8)
-    }
-
     /// The lines that are neither empty nor comments, without a byte order mark and carriage returns.
     private static func lines(of text: [UInt8]) -> [ArraySlice<UInt8>] {
         // A carriage return can be part of a pattern, as in `Icon[\r]`, so it ends lines only if nothing else does.

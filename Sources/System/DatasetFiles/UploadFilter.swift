@@ -227,11 +227,16 @@ final class UploadFilter {
     /// Reads a file of patterns; nil if there is none.
     private static func read(_ path: String, named name: String, followingLinks: Bool) throws -> [UInt8]? {
         guard FileSystem.status(path, followingLinks: followingLinks)?.kind == .file else { return nil }
-        do { return PathPatterns.utf8(try FileSystem.read(path)) } catch {
+        let bytes: [UInt8]
+        do { bytes = try FileSystem.read(path) } catch {
             throw ContentError(
                 error.code == EFBIG ? "it is larger than 1 MiB; shorten it" : "it cannot be read (\(error.reason))",
                 path: name
             )
         }
+        // git matches bytes in any encoding. Windows PowerShell appends UTF-16 to its files without a mark.
+        let isForGit = name.hasSuffix(".gitignore") || name.hasSuffix("info/exclude")
+        if isForGit, bytes.first ?? 0 < 0xFE { return bytes.filter { $0 != 0 } }
+        do { return Array(try TextDecoder.read(bytes).utf8) } catch { throw ContentError(error.message, path: name) }
     }
 }

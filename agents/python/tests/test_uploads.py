@@ -103,6 +103,8 @@ class RuleTests(Case):
         (root / ".gitignore").write_text("\ufeffä\r\n", "utf-16-le")
         (root / ".godwitignore").write_text("\ufeffb\r\n.g*\r\n", "utf-16-be")
         self.assertEqual(uploaded(root), ["c"])
+        (root / ".godwitignore").write_text("ä\n", "latin-1")
+        self.assertRaisesRegex(Exception, "not UTF-8", uploaded, root)
 
     def test_on_macos_a_decomposed_name_matches(self) -> None:
         root = self.write({".gitignore": "\u00e4\n.g*", "a\u0308": "", "b": ""})

@@ -230,9 +230,11 @@ extension Manifest.Entry {
                 size: wire.sizeBytes,
                 content: wire.sha256
             )
-            // The upper bound keeps the nanoseconds within 64 bits.
-            if (1..<9e9).contains(wire.modifiedUnixSeconds) { stamp = "\(Int64(wire.modifiedUnixSeconds * 1e9))" }
         default: throw refusal("must have the kind file, executable, folder or link")
+        }
+        // The upper bound keeps the nanoseconds within 64 bits.
+        if kind != .link, (1..<9e9).contains(wire.modifiedUnixSeconds) {
+            stamp = "\(Int64(wire.modifiedUnixSeconds * 1e9))"
         }
     }
 }

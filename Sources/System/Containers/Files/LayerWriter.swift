@@ -93,8 +93,9 @@ struct LayerWriter: Sendable {
                 let path = target + entry.path
                 if file.mayBeMoved, entry.status.kind == .file, try move(origin, to: path, in: layer) { continue }
                 try put(origin, entry.status, at: path, in: layer)
-                if let time = file.times[entry.path] { FileSystem.setModificationTime(time, of: layer + path) }
             }
+            // Afterwards, because each new entry changes the time of its folder.
+            for (path, time) in file.times { FileSystem.setModificationTime(time, of: layer + target + path) }
         }
     }
 

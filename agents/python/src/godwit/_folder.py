@@ -153,7 +153,10 @@ class _Scan:
         if kind == "folder":
             count = len(self.entries)
             self.add_folder(local, f"{path}/", rules, is_asked_for)
-            if len(self.entries) == count and (is_asked_for or path not in self._fetched.folders):
+            is_empty = len(self.entries) == count
+            if rules.is_project:
+                entry["modifiedUnixSeconds"] = local.stat().st_mtime
+            if (is_asked_for or path not in self._fetched.folders) if is_empty else rules.is_project:
                 self.entries.append(entry)
             return
         if kind == "other":
@@ -181,7 +184,7 @@ class _Scan:
 
 
 def scan(root: Path, rules: Rules) -> list[JSON]:
-    """The files, links and empty folders that the rules include."""
+    """The files, links and empty folders that the rules include, and a project's other folders for their times."""
     if not root.is_dir():
         raise Error(f"{root} is not a folder")
     found = _Scan(root)

@@ -1,5 +1,6 @@
 """Which files of a project are uploaded. The rules are those of the Linux CLI, and both have the same test cases."""
 
+import contextlib
 import os
 import re
 import sys
@@ -8,6 +9,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from ._errors import Error
 from ._git import Repository
 
 _CLASSES = {
@@ -91,9 +93,11 @@ class Patterns:
         if not file.is_file() or file.name != ".godwitignore" and file.is_symlink():
             return ()
         text = file.read_bytes()
-        # Windows PowerShell writes UTF-16, or appends it without a mark.
-        text = text.decode("utf-16", "replace").encode() if text[:2] in (b"\xff\xfe", b"\xfe\xff") else text
-        lines = text.removeprefix(b"\xef\xbb\xbf").replace(b"\0", b"").decode(errors="replace")
+        if file.name != ".godwitignore" and text[:1] < b"\xfe":
+            # git matches bytes in any encoding. Windows PowerShell appends UTF-16 to its files without a mark.
+            lines = text.replace(b"\0", b"").decode("utf-8-sig", "replace")
+        else:
+            lines = _decoded(text, file).replace("\r\n", "\n")
         # A carriage return can be part of a pattern, as in Icon[\r], so it ends lines only if nothing else does.
         return (Patterns(lines.split("\n" if "\n" in lines else "\r"), _base(folder)),)
 
@@ -104,6 +108,13 @@ class Patterns:
             if (is_folder or not is_for_folders) and expression.fullmatch(relative):
                 return excludes
         return None
+
+
+def _decoded(text: bytes, file: Path) -> str:
+    with contextlib.suppress(UnicodeError):
+        if "\0" not in (decoded := text.decode("utf-16" if text[:1] >= b"\xfe" else "utf-8-sig")):
+            return decoded
+    raise Error(f"{file} is not UTF-8 text; save the file as UTF-8")
 
 
 def _base(folder: Path) -> str:

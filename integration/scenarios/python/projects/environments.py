@@ -164,10 +164,11 @@ def entry_point(cluster: Cluster) -> None:
 
 def file_times(cluster: Cluster) -> None:
     """Files keep their times on the way in and out, also where only the time has changed."""
-    folder = python_project(cluster, "times", {"table": "same"})
-    program = "stat -c %Y table; echo same >result; touch -r table result"
+    folder = python_project(cluster, "times", {"table": "same", "made/part": ""})
+    program = "stat -c %Y table made | uniq; echo same >result; touch -r table result"
     for seconds in (1_600_000_000, 1_700_000_000):
-        os.utime(folder.folder / "table", (seconds, seconds))
+        for name in ("table", "made"):
+            os.utime(folder.folder / name, (seconds, seconds))
         output = folder.run("--fetch", "result", "python:3.12-slim", "--", "sh", "-c", program)[0]
         expect_equal("the times", (int(output), (folder.folder / "result").stat().st_mtime), (seconds, seconds))
 
