@@ -178,6 +178,12 @@ struct SlurmCLITests {
         #expect(job.constraints.labelAlternatives?.map { $0.map(\.key) } == [["ssd", "zen3"], ["ssd", "zen4"]])
     }
 
+    @Test func anAccountMayNameAProjectAndAnArrayHaveBrackets() throws {
+        let job = try convert("-A sxq@v100 --array=[0-32]%20")
+        #expect(job.scheduling.account?.rawValue == "sxq@v100")
+        #expect(job.array?.indices.count == 33)
+    }
+
     @Test(arguments: [("--gpus=2", 2, 4.0), ("--gres=gpu:a100:3", 3, 6), ("-n 5", 3, 5), ("", 1, 1)])
     func tasksAndGPUsFollowFromEachOther(option: String, gpus: Int, cpus: Double) throws {
         let job = try convert("--ntasks-per-gpu=2 \(option)")

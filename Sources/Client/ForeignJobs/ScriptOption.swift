@@ -49,7 +49,7 @@ struct ScriptOption {
     func makeArray() -> TaskIndices? {
         let (list, atOnce) = value.cut(at: "%")
         do {
-            let indices = try TaskIndices(text: list)
+            let indices = try TaskIndices(text: list.filter { !"[]".contains($0) })
             draft.set("array.indices", .text(indices.description, at: position))
             if let count = atOnce.flatMap({ part(originalText, value: $0).count }) {
                 draft.set("array.atOnce", .unquoted("\(count)", at: position))

@@ -101,13 +101,13 @@ package enum NodeRole: String, Sendable, Codable, CaseIterable {
     case gateway
 }
 
-/// Whether a text can name an account, queue or reservation; capitals and `_` let a site keep its names from Slurm.
+/// Whether a text can name an account, queue or reservation; capitals, `_` and `@` let a site keep its names from Slurm.
 package func isSchedulingName(_ text: String) -> Bool {
-    text.utf8.allSatisfy { $0 < 0x80 } && isDNSLabel(String(text.lowercased().map { $0 == "_" ? "a" : $0 }))
+    text.utf8.allSatisfy { $0 < 0x80 } && isDNSLabel(String(text.lowercased().map { ["_": "a", "@": "-"][$0] ?? $0 }))
 }
 
 /// The rule of ``isSchedulingName(_:)``, for messages.
-package let schedulingNameFormat = "1 to 63 letters, digits, _ and -"
+package let schedulingNameFormat = "1 to 63 letters, digits, _, @ and -"
 
 /// Whether a text can name a node, site, user or cluster: a DNS label of 1 to 63 characters (RFC 1123, section 2.1).
 package func isDNSLabel(_ text: String) -> Bool {

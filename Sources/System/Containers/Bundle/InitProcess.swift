@@ -118,8 +118,8 @@ enum InitProcess {
     private static func lineEndingError(of script: String) -> ContainerError {
         ContainerError(
             .programInvalid,
-            "\"\(script)\" has Windows line endings, so its first line does not name an existing interpreter.",
-            remedy: "Convert it to Unix line endings: `sed -i 's/\\r$//' FILE`."
+            "\"\(script)\" has Windows line endings or a byte order mark, so its first line names no interpreter.",
+            remedy: "Remove them: `sed -i 's/\\r$//; 1s/^[^#]*//' FILE`."
         )
     }
 
