@@ -1,21 +1,16 @@
+import HTTPClient
+
 /// Converts the `multipart/related` body of a DICOMweb study into a tar archive, a chunk at a time.
 ///
 /// A part's size is known only at its end. The output therefore has gaps, into which the caller writes the headers.
 struct StudyArchive: Sendable {
-    private enum Position {
-        case preamble, partHeaders, content, end
-    }
-
     private static let blockSize: Int64 = 512
     private static let partHeaderLimit = 64 << 10
     private static let partLimit = 500_000
     /// The size field of a tar header has 11 octal digits.
     private static let partSizeLimit: Int64 = 1 << 33
 
-    private let delimiter: [UInt8]
-    private var position = Position.preamble
-    /// The unprocessed input; the initial line break lets the first delimiter match like the others.
-    private var pending = Array("\r\n".utf8)
+    private var reader: MultipartReader
     private var sizes: [Int64] = []
 
     init(contentType: String) throws {
@@ -24,18 +19,38 @@ struct StudyArchive: Sendable {
         guard let boundary = parameter?.dropFirst("boundary=".count).filter({ $0 != "\"" }), !boundary.isEmpty else {
             throw FileProblem("the response is not multipart; the server must support WADO-RS")
         }
-        delimiter = Array("\r\n--\(boundary)".utf8)
+        reader = MultipartReader(boundary: String(boundary), headerLimit: Self.partHeaderLimit)
     }
 
     /// Whether the closing delimiter has arrived, after at least one part.
-    var isComplete: Bool { position == .end && !sizes.isEmpty }
+    var isComplete: Bool { reader.isComplete && !sizes.isEmpty }
 
     /// Takes the next bytes of the body, and returns the next bytes of the archive.
     mutating func convert(_ bytes: [UInt8]) throws -> [UInt8] {
-        guard position != .end else { return [] }
-        pending += bytes
+        guard !reader.isComplete else { return [] }
         var output: [UInt8] = []
-        while try position == .partHeaders ? beginPart(&output) : readToDelimiter(&output) {}
+        var sizes = exchange(&self.sizes, with: [])
+        defer { self.sizes = sizes }
+        do {
+            try reader.feed(bytes) { event in
+                switch event {
+                case .part:
+                    guard sizes.count < Self.partLimit else {
+                        throw FileProblem("the study has over \(Self.partLimit) images")
+                    }
+                    output += Self.zeros(Self.padding(after: sizes.last ?? 0) + Self.blockSize)
+                    sizes.append(0)
+                case .data(let bytes):
+                    let size = sizes.removeLast() + Int64(bytes.count)
+                    guard size < Self.partSizeLimit else {
+                        throw FileProblem("an image of the study has 8 GiB or more")
+                    }
+                    sizes.append(size)
+                    output += bytes
+                }
+            }
+        } catch is MultipartReader.LongHeader { throw FileProblem("the multipart response is invalid") }
+        if reader.isComplete { output += Self.zeros(Self.padding(after: sizes.last ?? 0) + 2 * Self.blockSize) }
         return output
     }
 
@@ -46,52 +61,6 @@ struct StudyArchive: Sendable {
             try write(offset, Self.header(name: Self.padded(String(number), to: 6) + ".dcm", size: size))
             offset += Self.blockSize + size + Self.padding(after: size)
         }
-    }
-
-    /// Returns whether the delimiter was found.
-    private mutating func readToDelimiter(_ output: inout [UInt8]) throws -> Bool {
-        let found = offset(of: delimiter)
-        // The last bytes may be the beginning of a delimiter.
-        let count = found ?? max(0, pending.count - delimiter.count)
-        if position == .content {
-            let size = sizes.removeLast() + Int64(count)
-            guard size < Self.partSizeLimit else { throw FileProblem("an image of the study has 8 GiB or more") }
-            sizes.append(size)
-            output += pending[..<count]
-            if found != nil { output += Self.zeros(Self.padding(after: size)) }
-        }
-        pending.removeFirst(found == nil ? count : count + delimiter.count)
-        if found != nil { position = .partHeaders }
-        return found != nil
-    }
-
-    /// Returns whether the content of another part follows.
-    private mutating func beginPart(_ output: inout [UInt8]) throws -> Bool {
-        if pending.starts(with: "--".utf8) {
-            position = .end
-            output += Self.zeros(2 * Self.blockSize)
-            return false
-        }
-        let blankLine = Array("\r\n\r\n".utf8)
-        guard let end = offset(of: blankLine) else {
-            guard pending.count <= Self.partHeaderLimit else { throw FileProblem("the multipart response is invalid") }
-            return false
-        }
-        guard sizes.count < Self.partLimit else { throw FileProblem("the study has over \(Self.partLimit) images") }
-        pending.removeFirst(end + blankLine.count)
-        sizes.append(0)
-        output += Self.zeros(Self.blockSize)
-        position = .content
-        return true
-    }
-
-    private func offset(of bytes: [UInt8]) -> Int? {
-        var start = 0
-        while let index = pending[start...].firstIndex(of: bytes[0]) {
-            if pending[index...].starts(with: bytes) { return index }
-            start = index + 1
-        }
-        return nil
     }
 
     /// The ustar header of a regular file (pax(1)).
