@@ -1,3 +1,5 @@
+import ClusterModel
+
 /// The shell commands with which `salloc` holds a job, and with which `srun` starts a step in a job from outside.
 ///
 /// They run through `job exec`, which lacks the variables that the launcher has set. So the launcher records those.
@@ -66,15 +68,16 @@ package enum AllocationScripts {
         for (name, value) in environment.sorted(by: <)
         where InheritedVariables.includes(name, of: { environment[$0] }, isOnNode: true) {
             let isPortable = InheritedVariables.includes(name, of: { environment[$0] }, isOnNode: false)
-            var line = "export \(name)=\(shellQuoted(value))"
+            var line = "export \(name)=\(value.quotedForShell)"
             if let function = InheritedVariables.function(named: name) {
-                line = #"[ -z "$BASH_VERSION" ] || eval "# + shellQuoted("\(function) \(value)\nexport -f \(function)")
+                line =
+                    #"[ -z "$BASH_VERSION" ] || eval "# + "\(function) \(value)\nexport -f \(function)".quotedForShell
             }
             lines.append((isPortable ? "" : #"[ -z "$godwit_on_node" ] || "#) + line)
         }
         lines += [ThreadCounts.command, #"export PATH="$godwit_files:$PATH""#, "umask 0" + String(umask, radix: 8)]
-        let missing = shellQuoted("srun: error: the job does not see \(folder); call srun in a folder that it mounts")
-        lines += ["command cd \(shellQuoted(folder)) 2>/dev/null || { echo \(missing) >&2; exit 1; }", #"exec "$@""#]
+        let missing = "srun: error: the job does not see \(folder); call srun in a folder that it mounts".quotedForShell
+        lines += ["command cd \(folder.quotedForShell) 2>/dev/null || { echo \(missing) >&2; exit 1; }", #"exec "$@""#]
         return lines.joined(separator: "\n") + "\n"
     }
 

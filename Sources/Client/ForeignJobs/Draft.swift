@@ -266,7 +266,7 @@ final class Draft {
 
     /// Quotes a text as one shell word, replacing ``taskIndexPlaceholder`` with `$GODWIT_TASK_INDEX`.
     static func shellWord(_ text: String) -> String {
-        let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : shellQuoted($0) }
+        let parts = text.parts(between: "\0").map { $0.isEmpty && !text.isEmpty ? "" : $0.quotedForShell }
         return parts.joined(separator: "\"$GODWIT_TASK_INDEX\"")
     }
 

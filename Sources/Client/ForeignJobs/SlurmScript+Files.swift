@@ -55,7 +55,8 @@ extension SlurmScript {
             } else if let variable = launchTimePatterns[letter] {
                 if word.isEmpty { script.mountFolder(containing: text) }
                 word +=
-                    shellQuoted(text) + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
+                    text.quotedForShell
+                    + (width > 0 ? "\"$(printf %0\(width)d \"$\(variable)\")\"" : "\"$\(variable)\"")
                 let placeholder = Self.placeholders[variable].map { (width > 0 ? "*" : "") + $0 } ?? "*"
                 displayPath = displayPath + text + placeholder
                 text = ""
@@ -64,7 +65,7 @@ extension SlurmScript {
         }
         if word.isEmpty { script.mountFolder(containing: text) }
         return .init(
-            shellWord: word + shellQuoted(text),
+            shellWord: word + text.quotedForShell,
             displayPath: absolute(displayPath + text, from: script.folder),
             isSharedByTasks: isSharedByTasks
         )

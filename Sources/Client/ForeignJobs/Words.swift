@@ -1,12 +1,5 @@
 import JobModel
 
-/// Quotes a text as one literal word for a POSIX shell.
-func shellQuoted(_ text: String) -> String {
-    // Split by Unicode scalars: Swift merges a quote and a combining mark into one character, but the shell still sees
-    // a quote.
-    "'" + text.parts(between: "'").joined(separator: "'\\''") + "'"
-}
-
 /// Splits a line as a shell does, without expanding anything; nil when a quote is not closed.
 ///
 /// In a directive, as sbatch reads it, `#` begins a comment even inside a word, and a backslash protects any character

@@ -96,7 +96,7 @@ package struct SecurityContext: Sendable, Hashable {
     /// Quotes a path that a user chose, because an administrator will paste it into a shell.
     private static func quoted(_ path: String) -> String {
         if path.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/._-".contains($0)) }) { return path }
-        return "'" + path.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
+        return path.quotedForShell
     }
 }
 

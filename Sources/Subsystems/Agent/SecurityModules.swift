@@ -31,7 +31,7 @@ enum SecurityModules {
             "selinux",
             "enforcing, and \(program) has the type \(type)",
             cost: "SELinux may keep systemd from starting the agent, or the agent from starting containers.",
-            remedy: "Install the RPM, or run: chcon -t bin_t \(shellWord(program))"
+            remedy: "Install the RPM, or run: chcon -t bin_t \(program.quotedForShell)"
         )
     }
 
@@ -47,10 +47,8 @@ enum SecurityModules {
             "kernel.\(restriction) is 1",
             cost: "Without an AppArmor profile, an agent without root cannot use runc.",
             remedy: "An administrator can allow user namespaces to all who can run or replace this file. "
-                + "As root: printf '%s\\n' \(shellWord(profile)) >\(file) "
+                + "As root: printf '%s\\n' \(profile.quotedForShell) >\(file) "
                 + "&& apparmor_parser -r \(file)"
         )
     }
-
-    private static func shellWord(_ text: String) -> String { "'\(text.replacing("'", with: #"'\''"#))'" }
 }

@@ -160,9 +160,4 @@ extension String {
 
     /// Like `contains`, but on bytes, which is fast enough for a lock file of some megabytes.
     func has(_ part: String) -> Bool { unsafe strstr(self, part) != nil }
-
-    /// The text as one word of a shell command.
-    package var quotedForShell: String {
-        "'" + unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
-    }
 }

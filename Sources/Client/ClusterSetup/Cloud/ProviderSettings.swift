@@ -100,7 +100,7 @@ struct ProviderSettings: Sendable {
         let lines = Set(Self.programKeys.compactMap(text)).sorted().map { program in
             let name = String(program.trimmingPrefix(Self.packagedFolder))
             if Self.packagedPrograms.contains(name) { return "\(Self.packagedFolder)install-sdk \(name)" }
-            let word = "'" + program.replacing("'", with: #"'\''"#) + "'"
+            let word = program.quotedForShell
             return "[ -x \(word) ] || { echo \(word) 'is missing; install it on this node too' >&2; exit 1; }"
         }
         return lines.isEmpty ? nil : lines.joined(separator: "\n")

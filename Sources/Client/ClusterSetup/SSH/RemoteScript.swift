@@ -1,3 +1,5 @@
+import ClusterModel
+
 /// A bash script with its input, as they are sent to the standard input of `ssh`.
 ///
 /// bash reads a pipe only as far as it has executed, so the script finds its input behind its last line. Neither
@@ -24,10 +26,6 @@ struct RemoteScript: Sendable {
 
     /// Quotes texts as literal words for a POSIX shell.
     static func quoting(_ words: [String]) -> String {
-        words.map { word in
-            // Swift merges a quote and a combining mark into one character, but the shell still sees a quote.
-            "'" + word.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
-        }
-        .joined(separator: " ")
+        words.map(\.quotedForShell).joined(separator: " ")
     }
 }

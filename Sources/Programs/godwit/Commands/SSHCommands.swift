@@ -1,3 +1,4 @@
+import ClusterModel
 import ArgumentParser
 import Glibc
 import JobClient
@@ -49,7 +50,7 @@ struct SSHConfig: GodwitCommand {
     static func lines(running words: [String]) -> String {
         let quoted = words.map { word in
             word.allSatisfy { $0.isLetter || $0.isNumber || "/.-_:".contains($0) }
-                ? word : "'\(word.replacing("'", with: #"'\''"#).replacing("%", with: "%%"))'"
+                ? word : word.quotedForShell.replacing("%", with: "%%")
         }
         return """
 

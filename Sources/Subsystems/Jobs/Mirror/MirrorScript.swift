@@ -22,7 +22,7 @@ enum MirrorScript {
         #!/bin/bash
         #SBATCH --job-name=\(name) --open-mode=append
         \(try directives(of: script).joined(separator: "\n"))
-        godwit_folder=\(quoted(folder))
+        godwit_folder=\(folder.quotedForShell)
         cd "$godwit_folder/work" || exit 75
         godwit_id=${SLURM_JOB_ID:-${PBS_JOBID:-${LSB_JOBID:-${JOB_ID:-unknown}}}}
         godwit_cpus=$((${SLURM_CPUS_ON_NODE:-${NCPUS:-1}} * ${SLURM_JOB_NUM_NODES:-1}))
@@ -69,9 +69,9 @@ enum MirrorScript {
                     description: "a shell cannot set '\(name.prefix(80))'; use letters, digits and _ in `env`"
                 )
             }
-            text += "export \(name)=\(quoted(variable.value))\n"
+            text += "export \(name)=\(variable.value.quotedForShell)\n"
         }
-        return text + (["set", "--"] + arguments.map(quoted)).joined(separator: " ") + "\n"
+        return text + (["set", "--"] + arguments.map(\.quotedForShell)).joined(separator: " ") + "\n"
     }
 
     /// The comments before the script's first command, which is as far as batch systems read.
@@ -97,9 +97,5 @@ enum MirrorScript {
             )
         }
         return header
-    }
-
-    private static func quoted(_ text: String) -> String {
-        "'" + text.unicodeScalars.map { $0 == "'" ? #"'\''"# : String($0) }.joined() + "'"
     }
 }

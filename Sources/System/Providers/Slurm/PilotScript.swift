@@ -79,7 +79,7 @@ package struct PilotScript: Sendable {
             if ((${SLURM_JOB_END_TIME:-end} < end)); then end=$SLURM_JOB_END_TIME; fi
             \#(setup)
             umask 077
-            work=$(mktemp -d \#(scratch.map(Self.quoted) ?? #""${TMPDIR:-/tmp}""#)/godwit.XXXXXX) || exit
+            work=$(mktemp -d \#(scratch.map(\.quotedForShell) ?? #""${TMPDIR:-/tmp}""#)/godwit.XXXXXX) || exit
             kill_tree() {
                 local child
                 for child in $(cat /proc/"$1"/task/*/children); do kill_tree "$child"; done
@@ -95,12 +95,12 @@ package struct PilotScript: Sendable {
                 rm -rf "$work"
             }
             trap 'clean_up 2>/dev/null' EXIT
-            mv \#(Self.quoted(folder))/{node.pem,agent.yaml} "$work" && cd "$work" || exit
-            \#(Self.quoted(program)) run --config "$work/agent.yaml" --set "identity.bundle=$work/node.pem" \
+            mv \#(folder.quotedForShell)/{node.pem,agent.yaml} "$work" && cd "$work" || exit
+            \#(program.quotedForShell) run --config "$work/agent.yaml" --set "identity.bundle=$work/node.pem" \
                 --set "folders.state=$work/state" --set "folders.runtime=$work/run" \
                 --set "checkpoints.tmpfs=$work/images" --set "machines.providers=$work/providers" \
                 --set "machines.allocationEnd=$(date -u -d "@$end" +%Y-%m-%dT%H:%M:%SZ)" \
-                \#(arguments.map(Self.quoted).joined(separator: " ")) &
+                \#(arguments.map(\.quotedForShell).joined(separator: " ")) &
             agent=$!
             # The allocation ends with this script, so it waits while the agent saves its jobs.
             trap 'kill "$agent" 2>/dev/null' TERM
@@ -109,6 +109,4 @@ package struct PilotScript: Sendable {
 
             """#
     }
-
-    private static func quoted(_ word: String) -> String { "'\(word.replacing("'", with: #"'\''"#))'" }
 }
