@@ -3,104 +3,85 @@ import ClusterModel
 import Testing
 
 struct RestoreOperationTests {
-    func generation(_ number: UInt32) -> CheckpointGeneration { CheckpointGeneration(rawValue: number) }
-
-    func operation(_ generations: [UInt32], startsOver: Bool = true) -> RestoreOperation {
-        let request = RestoreRequest(
-            job: JobID(rawValue: "job"),
-            candidates: generations.map { stored($0) },
-            fallsBackToRestart: startsOver
-        )
-        return RestoreOperation(request, now: origin)
+    private func operation(after events: RestoreEvent...) -> RestoreOperation {
+        var restore = RestoreOperation(stored(7), now: origin)
+        for event in events {
+            _ = restore.drainEffects()
+            restore.receive(event, now: origin)
+        }
+        return restore
     }
 
-    @Test("candidates are complete generations, newest first, from the asked one down")
-    func candidates() {
-        var records = [1, 2, 3, 4].map { stored($0) }
-        records[2].damage = "a bit flipped"
-        #expect(RestoreRequest.candidates(among: records).map(\.generation.rawValue) == [4, 2, 1])
-        #expect(RestoreRequest.candidates(among: records, from: generation(3)).map(\.generation.rawValue) == [2, 1])
+    private func effects(of restore: RestoreOperation) -> [RestoreEffect] {
+        var restore = restore
+        return restore.drainEffects()
     }
 
     @Test("a good image runs after verifying and extracting it")
     func restores() {
-        var restore = operation([7, 6])
-        #expect(restore.drainEffects() == [.verify(generation(7))])
-        restore.receive(.verified, now: origin)
-        #expect(restore.drainEffects() == [.extract(generation(7))])
-        restore.receive(.extracted, now: origin)
-        #expect(restore.drainEffects() == [.restore(generation(7))])
-        #expect(restore.candidate?.generation == generation(7))
-        restore.receive(.restored, now: origin)
-        #expect(
-            restore.drainEffects() == [
-                .restoreQuota, .removeWorkFiles, .finished(.running(stored(7), skippedCheckpoints: [])),
-            ]
-        )
+        #expect(effects(of: operation()) == [.verify])
+        #expect(effects(of: operation(after: .verified)) == [.extract])
+        #expect(effects(of: operation(after: .verified, .extracted)) == [.restore])
+        let restore = operation(after: .verified, .extracted, .restored)
+        #expect(effects(of: restore) == [.restoreQuota, .removeWorkFiles, .finished(.running)])
         #expect(restore.deadline == nil)
     }
 
-    @Test("a damaged image is marked and the generation before is taken, after cleaning up")
-    func fallsBack() {
-        var restore = operation([7, 6])
-        restore.receive(.verified, now: origin)
-        _ = restore.drainEffects()
-        restore.receive(.failed(during: .extracting, .damaged(reason: "region 3 of pages-1.img")), now: origin)
-        #expect(
-            restore.drainEffects() == [.markDamaged(generation(7), reason: "region 3 of pages-1.img"), .cleanUp]
-        )
-        restore.receive(.cleanedUp, now: origin)
-        #expect(restore.drainEffects() == [.verify(generation(6))])
-        for event in [.verified, .extracted, .restored] as [RestoreEvent] { restore.receive(event, now: origin) }
-        let passed = RestoreOutcome.SkippedCheckpoint(generation: generation(7), reason: "region 3 of pages-1.img")
-        #expect(restore.drainEffects().last == .finished(.running(stored(6), skippedCheckpoints: [passed])))
+    @Test("a damaged image is marked, and is given up after cleaning up")
+    func damaged() {
+        let damage = RestoreEvent.failed(during: .extracting, .damaged(reason: "region 3"))
+        #expect(effects(of: operation(after: .verified, damage)) == [.markDamaged(reason: "region 3"), .cleanUp])
+        #expect(effects(of: operation(after: .verified, damage, .cleanedUp)) == [.finished(.unusable("region 3"))])
     }
 
-    @Test("what CRIU refuses is tried once more, then passed over without being marked")
+    @Test("what CRIU refuses is tried once more, then given up without being marked")
     func refused() {
-        var restore = operation([7, 6])
-        for _ in 0..<2 {
+        var restore = operation()
+        for last in [RestoreEffect.verify, .finished(.unusable("pid taken"))] {
             for event in [.verified, .extracted] as [RestoreEvent] { restore.receive(event, now: origin) }
+            _ = restore.drainEffects()
             restore.receive(.failed(during: .restoring, .refused(reason: "pid taken")), now: origin)
-            #expect(!restore.drainEffects().contains { if case .markDamaged = $0 { true } else { false } })
             restore.receive(.cleanedUp, now: origin)
+            #expect(restore.drainEffects() == [.cleanUp, last])
         }
-        #expect(restore.candidate?.generation == generation(6))
     }
 
-    @Test("without a good generation the job starts over, or the restore fails")
-    func nothingLeft() {
-        for startsOver in [true, false] {
-            var restore = operation([7], startsOver: startsOver)
-            restore.receive(.failed(during: .verifying, .damaged(reason: "no index")), now: origin)
-            restore.receive(.cleanedUp, now: origin)
-            let passed = [RestoreOutcome.SkippedCheckpoint(generation: generation(7), reason: "no index")]
-            let expected: RestoreOutcome =
-                startsOver
-                ? .startOver(skippedCheckpoints: passed)
-                : .failed(reason: "none of the 1 checkpoints could be restored", skippedCheckpoints: passed)
-            #expect(restore.drainEffects().last == .finished(expected))
-            #expect(restore.phase == (startsOver ? .startingOver : .failed))
-        }
-        var none = operation([])
-        #expect(none.drainEffects() == [.finished(.startOver(skippedCheckpoints: []))])
-        #expect(none.deadline == nil)
-    }
-
-    @Test("a lack of space skips no generation")
+    @Test("a lack of space gives no checkpoint up")
     func unavailable() {
-        var restore = operation([7, 6])
-        restore.receive(.verified, now: origin)
-        _ = restore.drainEffects()
-        restore.receive(.failed(during: .extracting, .unavailable(reason: "no room in memory")), now: origin)
-        #expect(restore.drainEffects() == [.cleanUp])
-        restore.receive(.cleanedUp, now: origin)
-        #expect(restore.drainEffects() == [.finished(.failed(reason: "no room in memory", skippedCheckpoints: []))])
+        let restore = operation(
+            after: .verified,
+            .failed(during: .extracting, .unavailable(reason: "full")),
+            .cleanedUp
+        )
+        #expect(effects(of: restore) == [.finished(.blocked("full"))])
+    }
+
+    @Test("three other copies are tried for a damaged one")
+    func otherCopies() {
+        var policy = RestorePolicy()
+        var situation = RestorePolicy.Situation()
+        #expect(policy.step(after: .unusable("bad"), in: situation) == .giveUp("bad"))
+        situation.hasOtherCopy = true
+        for _ in 0..<3 { #expect(policy.step(after: .unusable("bad"), in: situation) == .fetchOtherCopy) }
+        #expect(policy.step(after: .unusable("bad"), in: situation) == .giveUp("bad"))
+    }
+
+    @Test("a blocked job waits with its checkpoint, unless its agent stops or another node may serve")
+    func blocked() {
+        var policy = RestorePolicy()
+        var situation = RestorePolicy.Situation()
+        let step = policy.step(after: .blocked("no room"), in: situation)
+        #expect(step == .wait("no room", nil))
+        #expect(
+            policy.step(after: .lacksMount("gone", .mountMissing), in: situation) == .decline("gone", .mountMissing)
+        )
+        situation.isStopping = true
+        #expect(policy.step(after: .blocked("no room"), in: situation) == .leave)
     }
 
     @Test("a clean-up is repeated until it is done, and answers that come late change nothing")
     func cleansUp() throws {
-        var restore = operation([7, 6])
+        var restore = operation()
         for event in [.verified, .extracted] as [RestoreEvent] { restore.receive(event, now: origin) }
         _ = restore.drainEffects()
         var now = try #require(restore.deadline)
@@ -117,14 +98,13 @@ struct RestoreOperationTests {
         #expect(cleanUps == 10)
         restore.receive(.cancelled(reason: "the job was cancelled"), now: now)
         restore.receive(.cleanedUp, now: now)
-        #expect(restore.drainEffects() == [.finished(.failed(reason: "the job was cancelled", skippedCheckpoints: []))])
+        #expect(restore.drainEffects() == [.finished(.blocked("the job was cancelled"))])
     }
 
     @Test("random failures: it ends, and never two attempts at once", arguments: 1...200 as ClosedRange<UInt64>)
     func randomWalk(seed: UInt64) throws {
         var generator = SeededGenerator(seed: seed)
-        let count = UInt32.random(in: 0...4, using: &generator)
-        var restore = operation((0..<count).map { 9 - $0 })
+        var restore = operation()
         var now = origin
         var mayExist = false
         var pending: RestoreEvent?
@@ -166,7 +146,7 @@ struct RestoreOperationTests {
         }
         switch try #require(outcome) {
         case .running: #expect(mayExist)
-        case .startOver, .failed: #expect(!mayExist)
+        default: #expect(!mayExist)
         }
     }
 }

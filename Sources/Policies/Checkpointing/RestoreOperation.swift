@@ -1,30 +1,5 @@
 package import ClusterModel
 
-/// The parameters of a restore.
-package struct RestoreRequest: Sendable, Equatable {
-    package var job: JobID
-    /// The checkpoints to try, in order; normally all complete generations, newest first.
-    package var candidates: [CheckpointRecord]
-    /// Whether the job starts from the beginning when no candidate can be restored; otherwise the restore fails.
-    package var fallsBackToRestart: Bool
-
-    package init(job: JobID, candidates: [CheckpointRecord], fallsBackToRestart: Bool) {
-        self.job = job
-        self.candidates = candidates
-        self.fallsBackToRestart = fallsBackToRestart
-    }
-
-    /// The complete checkpoints, newest first, excluding any that are newer than `generation`.
-    package static func candidates(
-        among records: [CheckpointRecord],
-        from generation: CheckpointGeneration? = nil
-    ) -> [CheckpointRecord] {
-        records.filter { record in
-            record.state == .complete && (generation.map { record.generation <= $0 } ?? true)
-        }.sorted { $0.generation > $1.generation }
-    }
-}
-
 /// The timeouts and retries of a restore.
 package struct RestoreLimits: Sendable, Equatable {
     /// For checking the index and the file sizes.
@@ -39,8 +14,8 @@ package struct RestoreLimits: Sendable, Equatable {
     package var restorePerGibibyte: Duration = .seconds(20)
     /// For one attempt to clean up after a failed restore, which is retried indefinitely.
     package var cleanupAttempt: Duration = .seconds(5)
-    /// The attempts per generation; more than one, because a PID or a port may be in use briefly.
-    package var attemptsPerGeneration: Int = 2
+    /// The attempts of CRIU; more than one, because a PID or a port may be in use briefly.
+    package var attempts: Int = 2
     package init() {}
 }
 
@@ -49,16 +24,16 @@ package enum RestorePhase: String, Sendable, Codable, CaseIterable {
     case verifying, extracting, restoring
     /// The remains of a failed attempt are being deleted, so that two copies never run.
     case cleaningUp
-    case running, startingOver, failed
+    case running, failed
 }
 
 /// The class of a failed step, which determines what is tried next.
 package enum RestoreProblem: Sendable, Codable, Equatable {
-    /// The images are corrupt: mark them, and fall back to the previous generation.
+    /// The images are corrupt: mark them, and give the checkpoint up.
     case damaged(reason: String)
-    /// CRIU or the runtime failed: retry, and then fall back to the previous generation.
+    /// CRIU or the runtime failed: retry, and then give the checkpoint up.
     case refused(reason: String)
-    /// The node lacks space or permission: fail without a fallback, so that a transient problem loses no progress.
+    /// The node lacks space or permission: keep the checkpoint, so that a transient problem loses no progress.
     case unavailable(reason: String)
 
     /// The problem as a message.
@@ -72,15 +47,15 @@ package enum RestoreProblem: Sendable, Codable, Equatable {
 /// An I/O step that the caller of a ``RestoreOperation`` must execute, and the event that answers it.
 package enum RestoreEffect: Sendable, Equatable {
     /// Check that the index and the data exist and match; answered by `verified`.
-    case verify(CheckpointGeneration)
+    case verify
     /// Extract and verify the images and the writable layer; answered by `extracted`.
-    case extract(CheckpointGeneration)
+    case extract
     /// Run CRIU without a CPU limit; answered by `restored`.
-    case restore(CheckpointGeneration)
+    case restore
     /// Put the CPU limit of the job on the new container.
     case restoreQuota
     /// Mark the generation as damaged in the store and the catalog.
-    case markDamaged(CheckpointGeneration, reason: String)
+    case markDamaged(reason: String)
     /// Kill the attempt's processes, and delete its container and extracted images; answered by `cleanedUp`.
     case cleanUp
     /// Delete the extracted images from memory.
@@ -93,23 +68,16 @@ package enum RestoreEffect: Sendable, Equatable {
 
 /// How a restore ended.
 package enum RestoreOutcome: Sendable, Equatable {
-    /// The container runs from this checkpoint, and the job's CPU time must be rolled back to its `ledger`.
-    case running(CheckpointRecord, skippedCheckpoints: [SkippedCheckpoint])
-    /// No generation could be restored; the job starts from the beginning.
-    case startOver(skippedCheckpoints: [SkippedCheckpoint])
-    /// The job is unchanged, and the reason names the remedy.
-    case failed(reason: String, skippedCheckpoints: [SkippedCheckpoint])
-
-    /// A generation that was not restored, and why.
-    package struct SkippedCheckpoint: Sendable, Codable, Equatable {
-        package var generation: CheckpointGeneration
-        /// The error of the generation's last attempt.
-        package var reason: String
-        package init(generation: CheckpointGeneration, reason: String) {
-            self.generation = generation
-            self.reason = reason
-        }
-    }
+    /// The container runs from the checkpoint.
+    case running
+    /// This copy of the checkpoint is damaged, or CRIU refuses it.
+    case unusable(String)
+    /// Nothing is known against the checkpoint, and the text names the remedy.
+    case blocked(String, Reason.Code? = nil)
+    /// A mount of the job is missing on this node, or does not answer.
+    case lacksMount(String, Reason.Code)
+    /// The job's files have changed since the checkpoint.
+    case outdated(String)
 }
 
 /// An input to a ``RestoreOperation``.
@@ -124,66 +92,30 @@ package enum RestoreEvent: Sendable, Equatable {
     case cancelled(reason: String)
 }
 
-/// The state machine of a restore, which falls back from the newest generation to older ones, and then to a fresh
-/// start.
+/// The state machine that restores a container from this node's copy of a checkpoint.
 ///
 /// The invariant is that no attempt begins until the previous attempt's container is known to be gone.
 package struct RestoreOperation: Sendable {
-    private enum State: Sendable {
-        case verifying(at: Int)
-        case extracting(at: Int)
-        case restoring(at: Int, attempt: Int)
-        case cleaningUp(then: NextAction, attempts: Int)
-        case running
-        case startingOver
-        case failed
-    }
-
-    private enum NextAction: Sendable {
-        case retry(at: Int, attempt: Int)
-        case candidate(at: Int)
-        case fail(reason: String)
-    }
-
-    package let request: RestoreRequest
+    /// The current phase.
+    package private(set) var phase = RestorePhase.verifying
     /// When `tick` must be called next, or nil once the operation has finished.
     package private(set) var deadline: ContinuousClock.Instant?
+    private let checkpoint: CheckpointRecord
     private let limits: RestoreLimits
-    private var state: State
-    private var attempt = 1
-    private var skippedCheckpoints: [RestoreOutcome.SkippedCheckpoint] = []
+    private var attempt = 0
+    private var cleanUpCount = 0
+    /// What follows the clean-up; nil is another attempt.
+    private var failure: RestoreOutcome?
     private var effects: [RestoreEffect] = []
 
-    package init(_ request: RestoreRequest, limits: RestoreLimits = RestoreLimits(), now: ContinuousClock.Instant) {
-        self.request = request
+    package init(_ checkpoint: CheckpointRecord, limits: RestoreLimits = RestoreLimits(), now: ContinuousClock.Instant)
+    {
+        self.checkpoint = checkpoint
         self.limits = limits
-        state = .verifying(at: 0)
-        begin(at: 0, attempt: 1, now: now)
+        beginAttempt(now: now)
     }
 
-    /// The current phase.
-    package var phase: RestorePhase {
-        switch state {
-        case .verifying: .verifying
-        case .extracting: .extracting
-        case .restoring: .restoring
-        case .cleaningUp: .cleaningUp
-        case .running: .running
-        case .startingOver: .startingOver
-        case .failed: .failed
-        }
-    }
-
-    /// The checkpoint that is being tried.
-    package var candidate: CheckpointRecord? {
-        switch state {
-        case .verifying(let at), .extracting(let at), .restoring(let at, _): request.candidates[at]
-        case .cleaningUp, .running, .startingOver, .failed: nil
-        }
-    }
-
-    /// Whether the operation has reached a final state.
-    package var isFinished: Bool { phase == .running || phase == .startingOver || phase == .failed }
+    private var gibibytes: Int { Int((max(0, checkpoint.rawBytes.rawValue) + (1 << 30) - 1) >> 30) }
 
     /// Removes and returns the pending effects, in the order in which to execute them.
     package mutating func drainEffects() -> [RestoreEffect] {
@@ -193,133 +125,70 @@ package struct RestoreOperation: Sendable {
 
     /// Advances the state machine with an event.
     package mutating func receive(_ event: RestoreEvent, now: ContinuousClock.Instant) {
-        switch (state, event) {
-        case (.verifying(let at), .verified):
-            state = .extracting(at: at)
-            deadline = now + limits.extract + limits.extractPerGibibyte * gibibytes(at)
-            effects.append(.extract(request.candidates[at].generation))
-        case (.extracting(let at), .extracted):
-            state = .restoring(at: at, attempt: attempt)
-            deadline = now + limits.restore + limits.restorePerGibibyte * gibibytes(at)
-            effects.append(.restore(request.candidates[at].generation))
-        case (.restoring(let at, _), .restored):
-            state = .running
-            deadline = nil
-            effects += [
-                .restoreQuota, .removeWorkFiles,
-                .finished(.running(request.candidates[at], skippedCheckpoints: skippedCheckpoints)),
-            ]
-        case (.cleaningUp(let next, _), .cleanedUp):
-            proceed(next, now: now)
-        case (.cleaningUp, .failed(.cleaningUp, _)):
-            deadline = now + .milliseconds(500)
-        case (_, .failed(let failed, let problem)) where failed == phase:
-            stepFailed(problem, now: now)
-        case (_, .cancelled(let reason)) where !isFinished:
-            cleanUp(then: .fail(reason: reason), now: now)
-        default:
-            break
+        switch (phase, event) {
+        case (.running, _), (.failed, _): break
+        case (.verifying, .verified):
+            enter(.extracting, .extract, until: now + limits.extract + limits.extractPerGibibyte * gibibytes)
+        case (.extracting, .extracted):
+            enter(.restoring, .restore, until: now + limits.restore + limits.restorePerGibibyte * gibibytes)
+        case (.restoring, .restored):
+            effects += [.restoreQuota, .removeWorkFiles]
+            enter(.running, .finished(.running), until: nil)
+        case (.cleaningUp, .cleanedUp):
+            if let failure { enter(.failed, .finished(failure), until: nil) } else { beginAttempt(now: now) }
+        case (.cleaningUp, .failed(.cleaningUp, _)): deadline = now + .milliseconds(500)
+        case (_, .failed(let failed, let problem)) where failed == phase: stepFailed(problem, now: now)
+        case (_, .cancelled(let reason)): cleanUp(then: .blocked(reason), now: now)
+        default: break
         }
     }
 
     /// Handles the current phase's timeout, if it has expired.
     package mutating func tick(now: ContinuousClock.Instant) {
         guard let deadline, now >= deadline else { return }
-        switch state {
+        switch phase {
         case .verifying:
             stepFailed(.unavailable(reason: "verifying the images took longer than \(limits.verify.text)"), now: now)
         case .extracting:
             stepFailed(.unavailable(reason: "extracting the images took too long; is the disk busy?"), now: now)
         case .restoring:
-            // A timeout may only mean a busy machine, so it never causes a fallback to an older generation.
-            let reason = "CRIU timed out; is the machine busy?"
-            let isLast = attempt >= limits.attemptsPerGeneration
-            stepFailed(isLast ? .unavailable(reason: reason) : .refused(reason: reason), now: now)
-        case .cleaningUp(let next, let attempts):
-            state = .cleaningUp(then: next, attempts: attempts + 1)
-            effects.append(.cleanUp)
-            if attempts == 2 {
-                effects.append(
-                    .warn("Cleanup after the failed restore of job \(request.job) did not finish in 2 attempts.")
-                )
-            }
-            self.deadline = now + limits.cleanupAttempt
-        case .running, .startingOver, .failed:
-            self.deadline = nil
+            // A timeout may only mean a busy machine, so it never makes the checkpoint unusable.
+            cleanUp(then: attempt < limits.attempts ? nil : .blocked("CRIU timed out; is the machine busy?"), now: now)
+        case .cleaningUp:
+            enter(.cleaningUp, .cleanUp, until: now + limits.cleanupAttempt)
+            cleanUpCount += 1
+            guard cleanUpCount == 3 else { return }
+            effects.append(.warn("Cleanup after the failed restore did not finish in 2 attempts."))
+        case .running, .failed: break
         }
     }
 
     private mutating func stepFailed(_ problem: RestoreProblem, now: ContinuousClock.Instant) {
-        let at: Int
-        switch state {
-        case .verifying(let index), .extracting(let index), .restoring(let index, _): at = index
-        case .cleaningUp, .running, .startingOver, .failed: return
-        }
-        let generation = request.candidates[at].generation
         switch problem {
         case .damaged(let reason):
-            effects.append(.markDamaged(generation, reason: reason))
-            skippedCheckpoints.append(RestoreOutcome.SkippedCheckpoint(generation: generation, reason: reason))
-            cleanUp(then: .candidate(at: at + 1), now: now)
-        case .refused(let reason):
-            if attempt < limits.attemptsPerGeneration {
-                cleanUp(then: .retry(at: at, attempt: attempt + 1), now: now)
-            } else {
-                skippedCheckpoints.append(RestoreOutcome.SkippedCheckpoint(generation: generation, reason: reason))
-                cleanUp(then: .candidate(at: at + 1), now: now)
-            }
-        case .unavailable(let reason):
-            cleanUp(then: .fail(reason: reason), now: now)
+            effects.append(.markDamaged(reason: reason))
+            cleanUp(then: .unusable(reason), now: now)
+        case .refused(let reason): cleanUp(then: attempt < limits.attempts ? nil : .unusable(reason), now: now)
+        case .unavailable(let reason): cleanUp(then: .blocked(reason), now: now)
         }
     }
 
-    private mutating func cleanUp(then next: NextAction, now: ContinuousClock.Instant) {
+    private mutating func cleanUp(then outcome: RestoreOutcome?, now: ContinuousClock.Instant) {
+        failure = outcome
         // A cancellation during the clean-up changes only what follows it.
-        if case .cleaningUp(_, let attempts) = state {
-            state = .cleaningUp(then: next, attempts: attempts)
-            return
-        }
-        state = .cleaningUp(then: next, attempts: 1)
-        deadline = now + limits.cleanupAttempt
-        effects.append(.cleanUp)
+        guard phase != .cleaningUp else { return }
+        cleanUpCount = 1
+        enter(.cleaningUp, .cleanUp, until: now + limits.cleanupAttempt)
     }
 
-    private mutating func proceed(_ next: NextAction, now: ContinuousClock.Instant) {
-        switch next {
-        case .retry(let at, let attempt): begin(at: at, attempt: attempt, now: now)
-        case .candidate(let at): begin(at: at, attempt: 1, now: now)
-        case .fail(let reason): fail(reason)
-        }
+    private mutating func beginAttempt(now: ContinuousClock.Instant) {
+        attempt += 1
+        enter(.verifying, .verify, until: now + limits.verify)
     }
 
-    private mutating func begin(at index: Int, attempt: Int, now: ContinuousClock.Instant) {
-        guard index < request.candidates.count else {
-            if request.fallsBackToRestart {
-                state = .startingOver
-                deadline = nil
-                effects.append(.finished(.startOver(skippedCheckpoints: skippedCheckpoints)))
-            } else {
-                fail(
-                    request.candidates.isEmpty
-                        ? "there is no good checkpoint to restore"
-                        : "none of the \(request.candidates.count) checkpoints could be restored"
-                )
-            }
-            return
-        }
-        self.attempt = attempt
-        state = .verifying(at: index)
-        deadline = now + limits.verify
-        effects.append(.verify(request.candidates[index].generation))
-    }
-
-    private mutating func fail(_ reason: String) {
-        state = .failed
-        deadline = nil
-        effects.append(.finished(.failed(reason: reason, skippedCheckpoints: skippedCheckpoints)))
-    }
-
-    private func gibibytes(_ index: Int) -> Int {
-        Int((max(0, request.candidates[index].rawBytes.rawValue) + (1 << 30) - 1) >> 30)
+    private mutating func enter(_ next: RestorePhase, _ effect: RestoreEffect, until limit: ContinuousClock.Instant?) {
+        phase = next
+        deadline = limit
+        effects.append(effect)
     }
 }

@@ -11,9 +11,8 @@ import Telemetry
 
 /// Restores a job's container from a checkpoint.
 ///
-/// It checks the mounts, fetches a copy of the checkpoint, rolls back mounted files, and runs a ``RestoreShell``. If
-/// only the local copy is damaged, it tries another copy. A failure that the checkpoint did not cause, such as a full
-/// disk, never discards the checkpoint.
+/// It checks the mounts, fetches a copy of the checkpoint, rolls back mounted files, and runs a ``RestoreShell``.
+/// `RestorePolicy` decides what follows.
 @NodeActor struct ContainerRestorer: RunnerComponent {
     let runner: JobRunner
 
@@ -30,126 +29,104 @@ import Telemetry
                 return await restoreFailed(key, generation, "it is not in the catalog")
             }
             let candidate = CheckpointRecord(entry, of: key.job)
-            var backoff = settings.restoreRetry
-            var copyTriesLeft = Self.copyAttemptLimit
-            var isReported = false
-            while true {
-                let (outcome, awaited, blocker, code) = await restoreOnce(candidate, plan, of: record)
-                switch outcome {
-                case .failed(let reason, _) where code == .checkpointOutdated:
-                    return await restartFromBeginning(key, insteadOf: generation, because: reason)
-                case .failed(let reason, _) where code == .mountUnavailable || code == .mountMissing:
-                    if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
-                    return await restoreFailed(key, generation, Self.asSentence(reason), outside: .restoreBlocked)
-                case .startOver(let skippedCheckpoints)
-                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: copyTriesLeft):
-                    copyTriesLeft -= 1
-                case .failed(_, let skippedCheckpoints)
-                where await canRetryWithAnotherCopy(key, generation, skippedCheckpoints, tries: copyTriesLeft):
-                    copyTriesLeft -= 1
-                case .running:
-                    metrics.restores.increment()
-                    metrics.restoreRunning.record(duration: began.duration(to: .now))
-                    if let awaited { trackPostCopy(key, candidate, awaited) }
-                    let duration = began.duration(to: .now)
-                    await ContainerDriver(runner: runner).reportStart(plan, of: record, isRestored: true)
-                    return await reportRestore(key, candidate, awaited, blocker, after: duration)
-                case .startOver(let skippedCheckpoints):
-                    return await restoreFailed(key, generation, skippedCheckpoints.last?.reason ?? "it failed")
-                case .failed(let reason, let skippedCheckpoints):
-                    // The checkpoint itself may be good, so a temporary failure must not discard it. If the agent is
-                    // stopping, the next agent repeats the restore.
-                    if controller.isStopping { return }
-                    guard skippedCheckpoints.isEmpty, await isStillWanted(key), !Task.isCancelled else {
-                        return await restoreFailed(key, generation, skippedCheckpoints.last?.reason ?? reason)
-                    }
-                    if await newestState.retriesBlockedRestores {
-                        return await restoreFailed(key, generation, Self.asSentence(reason), outside: code)
-                    }
-                    // During an upgrade the state cannot record a waiting restore, so this node retries by itself.
-                    if !isReported { await reportPostponement(key, generation, code, reason) }
-                    isReported = true
-                    await waitBeforeRetry(backoff.next())
-                }
+            var policy = RestorePolicy()
+            var step = RestorePolicy.Step.fetchOtherCopy
+            var shell: RestoreShell?
+            while step == .fetchOtherCopy {
+                let outcome: RestoreOutcome
+                (outcome, shell) = await restoreOnce(candidate, plan, of: record)
+                step = policy.step(after: outcome, in: await situation(of: key, generation))
             }
+            await reportFailure(step, of: key, generation)
+            guard step == .reportRunning, let shell else { return }
+            let (awaited, blocker) = await (shell.postCopyMemory, shell.postCopyBlocker)
+            let duration = began.duration(to: .now)
+            metrics.restores.increment()
+            metrics.restoreRunning.record(duration: duration)
+            if let awaited { trackPostCopy(key, candidate, awaited) }
+            await ContainerDriver(runner: runner).reportStart(plan, of: record, isRestored: true)
+            await reportRestore(key, candidate, awaited, blocker, after: duration)
         }
     }
 
-    /// Whether only this node's copy was bad, and another copy can be fetched.
-    private func canRetryWithAnotherCopy(
-        _ key: ContainerKey,
-        _ generation: CheckpointGeneration,
-        _ skippedCheckpoints: [RestoreOutcome.SkippedCheckpoint],
-        tries: Int
-    ) async -> Bool {
-        guard tries > 0, !skippedCheckpoints.isEmpty, !controller.isStopping, await isStillWanted(key),
-            let entry = await newestState.job(key.job)?.checkpoint(generation)
-        else { return false }
-        return entry.state == .complete && exchange(&runner.hasDamagedCopy, with: false)
+    private func reportFailure(
+        _ step: RestorePolicy.Step,
+        of key: ContainerKey,
+        _ generation: CheckpointGeneration
+    ) async {
+        switch step {
+        case .reportRunning, .fetchOtherCopy, .leave: break
+        case .decline(let reason, let code):
+            if await runner.driver(ofContainer: key).declineStart(key, code, because: reason) { return }
+            await reportFailure(.wait(reason, nil), of: key, generation)
+        case .wait(let reason, let code):
+            let ending = reason.last.map { ".?!".contains($0) } ?? true ? "" : "."
+            let sentence = reason.prefix(1).uppercased() + reason.dropFirst() + ending
+            await restoreFailed(key, generation, sentence, outside: code ?? .restoreBlocked)
+        case .restart(let reason): await restoreFailed(key, generation, reason, outside: .checkpointOutdated)
+        case .giveUp(let reason): await restoreFailed(key, generation, reason)
+        }
     }
 
-    /// How many other copies of a checkpoint are tried when the local copy is damaged.
-    private static let copyAttemptLimit = 3
+    private func situation(of key: ContainerKey, _ generation: CheckpointGeneration) async -> RestorePolicy.Situation {
+        let record = await newestState.job(key.job)
+        var situation = RestorePolicy.Situation()
+        situation.isWanted = record?.state == .restoring && record?.incarnation == key.incarnation && !Task.isCancelled
+        situation.isStopping = controller.isStopping
+        situation.hasOtherCopy =
+            exchange(&runner.hasDamagedCopy, with: false) && record?.checkpoint(generation)?.state == .complete
+        return situation
+    }
 
     /// A service instance below this size is restored without post-copy (loading memory on demand after it resumes).
     ///
     /// A request touches so many pages that faulting them in would be slower.
     private static let instancePostCopyMinimum = ByteCount.gibibytes(1)
 
-    /// Makes one attempt to restore.
-    ///
-    /// Also returns the memory that post-copy must still load, why post-copy was not possible, and the code of a
-    /// failure.
+    /// Gets the checkpoint and the job's files ready; returns the outcome of the restore if it may not proceed.
+    private func prepare(
+        _ candidate: CheckpointRecord,
+        _ plan: ContainerPlan,
+        of record: JobRecord,
+        on host: any CheckpointHost
+    ) async -> RestoreOutcome? {
+        do {
+            try await runner.checkMounts(of: record)
+            try await runner.awaitFirewall(for: record.id)
+        } catch { return (error as? MountFault)?.restoreOutcome ?? .blocked("\(error)") }
+        do { try await copies.fetchIfMissing(candidate.job, candidate.generation) } catch let problem as RestoreProblem
+        {
+            if case .unavailable(let reason) = problem { return .blocked(reason, .checkpointUnavailable) }
+            if await isLostEverywhere(candidate) { await recordDamage(candidate.generation, problem.reason) }
+            return .unusable(problem.reason)
+        } catch { return .blocked("\(error)", .checkpointUnavailable) }
+        // Roll back before waiting for the other members of a multi-node job (gang), so that no member runs while
+        // another is still rolling back files.
+        if let failure = await rollBackFiles(to: candidate.generation, plan, of: record, on: host) { return failure }
+        guard plan.specification.type.isCoscheduled else { return nil }
+        return await runner.waitToRestoreWithGang(candidate.generation, plan.key)
+            ? nil : .blocked("its attempt has ended")
+    }
+
     private func restoreOnce(
         _ candidate: CheckpointRecord,
         _ plan: ContainerPlan,
         of record: JobRecord
-    ) async -> (outcome: RestoreOutcome, awaited: ByteCount?, blocker: String?, code: Reason.Code) {
-        // Nothing is wrong with the checkpoint, so the job keeps it and waits.
+    ) async -> (outcome: RestoreOutcome, shell: RestoreShell?) {
         guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
             let missing: UnsupportedHostFeature = self.host.checkpoints == nil ? .checkpoints : .network
-            return (.failed(reason: "\(missing)", skippedCheckpoints: []), nil, nil, .restoreUnsupported)
+            return (.blocked("\(missing)", .restoreUnsupported), nil)
         }
-        do {
-            try await runner.checkMounts(of: record)
-            try await runner.awaitFirewall(for: record.id)
-        } catch {
-            return (
-                .failed(reason: "\(error)", skippedCheckpoints: []), nil, nil,
-                (error as? MountFault)?.code ?? .restoreBlocked
-            )
-        }
-        do { try await copies.fetchIfMissing(candidate.job, candidate.generation) } catch let problem as RestoreProblem
-        {
-            if case .unavailable(let reason) = problem {
-                return (.failed(reason: reason, skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
-            }
-            if await isLostEverywhere(candidate) {
-                await recordDamage(candidate.generation, problem.reason)
-            }
-            let skipped = RestoreOutcome.SkippedCheckpoint(generation: candidate.generation, reason: problem.reason)
-            return (.failed(reason: problem.reason, skippedCheckpoints: [skipped]), nil, nil, .checkpointUnavailable)
-        } catch {
-            return (.failed(reason: "\(error)", skippedCheckpoints: []), nil, nil, .checkpointUnavailable)
-        }
-        // Roll back before waiting for the other members of a multi-node job (gang), so that no member runs while
-        // another is still rolling back files.
-        if let (outcome, code) = await rollBackFiles(to: candidate.generation, plan, of: record, on: host) {
-            return (outcome, nil, nil, code)
-        }
-        if plan.specification.type.isCoscheduled, await !runner.waitToRestoreWithGang(candidate.generation, plan.key) {
-            return (.failed(reason: "its attempt has ended", skippedCheckpoints: []), nil, nil, .restoreBlocked)
-        }
+        if let failure = await prepare(candidate, plan, of: record, on: host) { return (failure, nil) }
         // A gang member does not wait, because the other members are resuming now. Nor does an instance that wakes,
         // because a request is waiting for it.
-        let (outcome, shell) = await controller.restores.run(
+        return await controller.restores.run(
             for: runner,
             limit: settings.concurrentRestoreLimit,
             mayWait: !plan.specification.type.isCoscheduled && !plan.specification.type.servesRequests
         ) {
-            // There is only one candidate, because the replicated state chooses the fallback generation.
             RestoreShell(
-                RestoreRequest(job: plan.key.job, candidates: [candidate], fallsBackToRestart: false),
+                candidate,
                 plan: plan,
                 limits: settings.restoreLimits,
                 host: host,
@@ -161,7 +138,6 @@ import Telemetry
                 onDamage: { generation, reason in await self.recordDamage(generation, reason) }
             )
         }
-        return (outcome, await shell?.postCopyMemory, await shell?.postCopyBlocker, .restoreBlocked)
     }
 
     /// Rolls back the job's mounted files; returns the outcome of the restore if it may not proceed.
@@ -170,7 +146,7 @@ import Telemetry
         _ plan: ContainerPlan,
         of record: JobRecord,
         on host: any CheckpointHost
-    ) async -> (RestoreOutcome, Reason.Code)? {
+    ) async -> RestoreOutcome? {
         guard let entry = record.checkpoint(generation),
             let recovery = FileRecovery(
                 plan,
@@ -186,28 +162,21 @@ import Telemetry
         do {
             switch try await StartWaiter(runner: runner, plan: plan).wait(for: rollback) {
             case .proceed: return nil
-            case .restart(let reason): return (.failed(reason: reason, skippedCheckpoints: []), .checkpointOutdated)
-            case .wait(let reason): return (.failed(reason: reason, skippedCheckpoints: []), .filesChanged)
+            case .restart(let reason): return .outdated(reason)
+            case .wait(let reason): return .blocked(reason, .filesChanged)
             }
         } catch _ where rollback.isCancelled {
-            return (.failed(reason: "it was being stopped", skippedCheckpoints: []), .restoreBlocked)
+            return .blocked("it was being stopped")
         } catch let other as OtherFolder {
-            let fault = runner.reportFault(other, of: record)
-            return (.failed(reason: "\(fault)", skippedCheckpoints: []), fault.code)
+            return runner.reportFault(other, of: record).restoreOutcome
         } catch RestoreProblem.damaged(let reason) {
             await bestEffort("mark a checkpoint as damaged", of: job) {
                 try await checkpointStore.markDamaged(job: job, generation: generation, reason: reason)
             }
             await recordDamage(generation, reason)
-            return (
-                .failed(reason: reason, skippedCheckpoints: [.init(generation: generation, reason: reason)]),
-                .restoreBlocked
-            )
+            return .unusable(reason)
         } catch {
-            return (
-                .failed(reason: (error as? RestoreProblem)?.reason ?? "\(error)", skippedCheckpoints: []),
-                .restoreBlocked
-            )
+            return .blocked((error as? RestoreProblem)?.reason ?? "\(error)")
         }
     }
 
@@ -229,34 +198,6 @@ import Telemetry
             return
         }
         await report([.checkpoint(.checkpointDamaged(job: job, generation: generation, reason: reason, time: now()))])
-    }
-
-    private func isStillWanted(_ key: ContainerKey) async -> Bool {
-        guard let record = await newestState.job(key.job) else { return false }
-        return record.state == .restoring && record.incarnation == key.incarnation
-    }
-
-    private func reportPostponement(
-        _ key: ContainerKey,
-        _ generation: CheckpointGeneration,
-        _ code: Reason.Code,
-        _ reason: String
-    ) async {
-        logger.warning("restore.postponed", metadata: ["container": "\(key)", "reason": "\(reason)"])
-        await recordEvent(.restoreDelayed(generation, code, reason))
-    }
-
-    /// Sleeps until the next attempt, or until the job is stopped.
-    private func waitBeforeRetry(_ pause: Duration) async {
-        let timer = Task(name: "restore.pause") { try? await Task.sleep(for: pause) }
-        await runner.onAbort { _ in timer.cancel() }
-        await timer.value
-    }
-
-    /// Capitalises a reason and ends it with a full stop.
-    private static func asSentence(_ reason: String) -> String {
-        let hasFullStop = reason.last.map { ".?!".contains($0) } ?? true
-        return "\(reason.prefix(1).uppercased())\(reason.dropFirst())\(hasFullStop ? "" : ".")"
     }
 
     private func restoreFailed(
@@ -282,31 +223,6 @@ import Telemetry
                 )
             )
         ])
-    }
-
-    /// Ends a restore: the job, or its whole gang, drops its checkpoints and starts again without using a retry.
-    private func restartFromBeginning(
-        _ key: ContainerKey,
-        insteadOf generation: CheckpointGeneration,
-        because why: String
-    ) async {
-        var failure = RestoreFailure(
-            job: job,
-            incarnation: key.incarnation,
-            generation: generation,
-            reason: why,
-            isDamaged: false,
-            hasExternalCause: true,
-            code: .checkpointOutdated,
-            time: now()
-        )
-        if await newestState.versionRefusal(to: .checkpoint(.restoreFailed(failure))) != nil {
-            // Older agents drop a checkpoint only if it is damaged. The earlier checkpoints are then tried in turn.
-            failure.isDamaged = true
-            failure.hasExternalCause = nil
-            failure.code = nil
-        }
-        await report([.checkpoint(.restoreFailed(failure))])
     }
 
     // MARK: Post-copy
@@ -390,11 +306,7 @@ import Telemetry
             try await copies.fetchIfMissing(source, entry.generation)
             let (outcome, _) = await controller.restores.run(for: runner, limit: settings.concurrentRestoreLimit) {
                 RestoreShell(
-                    RestoreRequest(
-                        job: source,
-                        candidates: [CheckpointRecord(entry, of: source)],
-                        fallsBackToRestart: false
-                    ),
+                    CheckpointRecord(entry, of: source),
                     plan: plan,
                     limits: settings.restoreLimits,
                     host: host,
@@ -409,12 +321,19 @@ import Telemetry
             case .running:
                 await recordEvent(.cloned(from: source, generation: entry.generation))
                 return true
-            case .failed(let reason, _): failure = reason
-            case .startOver(let skippedCheckpoints): failure = skippedCheckpoints.last?.reason ?? "the restore failed"
+            case .unusable(let reason), .blocked(let reason, _), .lacksMount(let reason, _), .outdated(let reason):
+                failure = reason
             }
         } catch { failure = (error as? RestoreProblem)?.reason ?? "\(error)" }
         await recordEvent(.cloneFailed(failure))
         return false
+    }
+}
+
+extension MountFault {
+    fileprivate var restoreOutcome: RestoreOutcome {
+        code == .mountUnavailable || code == .mountMissing
+            ? .lacksMount(description, code) : .blocked(description, code)
     }
 }
 

@@ -27,7 +27,7 @@ import JobModel
         }
         if mayWait, entries.count > limit {
             await runner.onAbort { wait.yield($0) }
-            for await reason in aborts { return (.failed(reason: reason, skippedCheckpoints: []), nil) }
+            for await reason in aborts { return (.blocked(reason), nil) }
         }
         let shell = makeShell()
         // The inner task is never cancelled, because an aborted shell must go on to remove its container.
@@ -35,6 +35,6 @@ import JobModel
             await Task(name: "restore.run") { await shell.run() }.value
         }
         let outcome = try? await StartWaiter(runner: runner, plan: shell.plan).wait(for: restore) { shell.abort($0) }
-        return (outcome ?? .failed(reason: "\(AbandonedWork())", skippedCheckpoints: []), shell)
+        return (outcome ?? .blocked("\(AbandonedWork())"), shell)
     }
 }

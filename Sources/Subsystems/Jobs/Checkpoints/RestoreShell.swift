@@ -13,6 +13,7 @@ actor RestoreShell {
     /// The job that owns the checkpoint; it differs from the plan's job when one service instance is cloned from
     /// another.
     private let job: JobID
+    private let generation: CheckpointGeneration
     let plan: ContainerPlan
     private let host: any CheckpointHost
     private let checkpointStore: any CheckpointStore
@@ -29,7 +30,7 @@ actor RestoreShell {
 
     /// `onDamage` writes into the catalog that a generation is damaged.
     init(
-        _ request: RestoreRequest,
+        _ checkpoint: CheckpointRecord,
         plan: ContainerPlan,
         limits: RestoreLimits,
         host: any CheckpointHost,
@@ -38,7 +39,7 @@ actor RestoreShell {
         postCopyBlocker: String? = nil,
         onDamage: @escaping @Sendable (CheckpointGeneration, String) async -> Void
     ) {
-        core = RestoreOperation(request, limits: limits, now: .now)
+        core = RestoreOperation(checkpoint, limits: limits, now: .now)
         self.plan = plan
         self.host = host
         self.checkpointStore = checkpointStore
@@ -49,7 +50,8 @@ actor RestoreShell {
             memoryLimit: plan.memoryLimit,
             on: host
         )
-        job = request.job
+        job = checkpoint.job
+        generation = checkpoint.generation
         self.postCopyBlocker = postCopyBlocker ?? jobBlocker
     }
 
@@ -62,7 +64,7 @@ actor RestoreShell {
     /// Runs the restore to its end.
     func run() async -> RestoreOutcome {
         await events.drive(deadline: { await self.core.deadline }) { event in await self.advance(event) }
-        return outcome ?? .failed(reason: "the agent stops", skippedCheckpoints: [])
+        return outcome ?? .blocked("the agent stops")
     }
 
     private func advance(_ event: RestoreEvent?) async -> Bool {
@@ -73,11 +75,11 @@ actor RestoreShell {
 
     private func perform(_ effect: RestoreEffect) async {
         switch effect {
-        case .verify(let generation):
+        case .verify:
             begin(.verifying, then: .verified) { [self] in
                 try await checkpointStore.check(job: job, generation: generation)
             }
-        case .extract(let generation):
+        case .extract:
             let lazily = postCopyBlocker == nil
             begin(.extracting, then: .extracted) { [self] in
                 let newFolders = try await host.makeRestoreFolders(plan.key)
@@ -106,7 +108,7 @@ actor RestoreShell {
             do { try host.setCPULimit(plan.cpuLimit, of: plan.key) } catch {
                 logger.warning("restore.quota.failed", metadata: ["job": "\(job)", "error": "\(error)"])
             }
-        case .markDamaged(let generation, let reason):
+        case .markDamaged(let reason):
             await bestEffort("mark a checkpoint as damaged", of: job) {
                 try await checkpointStore.markDamaged(job: job, generation: generation, reason: reason)
             }
