@@ -51,7 +51,6 @@ final class Bench: Sendable {
         settings.recordPeriod = .zero
         settings.writeRetry = .constant(.milliseconds(1))
         settings.stopRetry = .milliseconds(1)
-        settings.restoreRetry = .constant(.milliseconds(1))
         settings.checkpointLimits.thawBackoff = .milliseconds(1)
         change(&settings)
         self.settings = settings
@@ -162,7 +161,7 @@ final class Bench: Sendable {
             labels: [NodeRecord.label(containerLimit: settings.containerLimit)]
                 + LinuxCapability.labels(allowing: settings.allowedCapabilities)
                 + (settings.disk.map { [NodeRecord.label(disk: $0)] } ?? []),
-            speaks: await replica.state.versionToRegister,
+            speaks: ClusterState.newestVersion,
             time: time.now
         )
         registration.gpus = settings.gpus

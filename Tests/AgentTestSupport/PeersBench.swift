@@ -391,7 +391,7 @@ final class FixedRouting: CallRouting {
     func hold(_ job: String, _ holder: JobLocation) { state.withLock { $0.holders[job] = holder } }
 
     func isUpToDate() async -> Bool { state.withLock { $0.leader == .here && !$0.isDeposed } }
-    func require(version: Int) async throws {}
+    func requireNewestFormat() async throws {}
 
     /// Says that it leads and is wrong.
     func depose() { state.withLock { $0.isDeposed = true } }

@@ -23,13 +23,9 @@ struct PlainSigner: Signer {
     private static func sum(_ message: [UInt8]) -> [UInt8] { Array(String(message.hashValue).utf8) }
 }
 
-/// Believes every agent and records nothing, as while a cluster has old agents: for tests of the way that calls take.
+/// Believes every agent and records nothing: for tests of the way that calls take.
 struct OpenDoor: Authenticating {
     func admit(owned request: RPCRequest) {}
-
-    let auditsOnLeader = false
-
-    func forwardable(_ request: RPCRequest, _ method: MethodDescriptor, to node: NodeID) -> RPCRequest { request }
 
     func caller(
         of request: RPCRequest,

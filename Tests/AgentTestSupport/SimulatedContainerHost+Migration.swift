@@ -60,7 +60,7 @@ extension SimulatedContainerHost {
     func hasOpenedMovedDatabase(_ key: ContainerKey) -> Bool { false }
     func hasShortenedRead(_ key: ContainerKey) async -> Bool { false }
     func holdsLocks(_ key: ContainerKey) -> Bool { false }
-    func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool { false }
+    func requireMigratableFiles(of key: ContainerKey) async throws -> Bool { false }
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws {}
     func requireReleasableLocks(of key: ContainerKey, _ folders: CheckpointFolders) async throws -> Set<String> { [] }
 

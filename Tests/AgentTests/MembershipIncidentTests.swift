@@ -70,26 +70,6 @@ struct MembershipIncidentTests {
         }
     }
 
-    @Test func `A release without privacy cannot join a private cluster`() async throws {
-        try await ClusterBench.with(["a"]) { _, agents in
-            var request = JoinRequest(
-                address: try PeerAddress("old:7420"),
-                member: RaftMemberID(rawValue: 9),
-                capacity: 1,
-                memory: .gibibytes(1),
-                deviceCount: 0,
-                version: "0.4.0"
-            )
-            request.supportedFormat = StateVersion.initial
-            let old = PeersInMemoryNetwork.identity(NodeID(rawValue: "old"))
-            let refusal = await #expect(throws: RPCFailure.self) {
-                try await agents[0].assembly.cluster.join(request, from: old)
-            }
-            #expect(refusal?.message.contains("private") == true)
-            #expect(await agents[0].replica.state.access.isEnforced(.privacy))
-        }
-    }
-
     @Test(arguments: ["node.pem.started", "sealing.key"])
     func `A node with a trace needs its state or a seed`(trace: String) throws {
         let folder = "/tmp/godwit-traces-test-\(UInt64.random(in: 0 ... .max))"

@@ -106,19 +106,6 @@ struct PrivacyTests {
         }
     }
 
-    @Test func `A signature limits a read-only token that an older agent passes on as an auditor`() async throws {
-        try await RightsBench.with { rights in
-            _ = try await PlantedWork(on: rights.leader)
-            let request = WireJobShowRequest.with { $0.job.nameOrID = "zq7job" }
-            for right in [AccessRole.read, .readOwn] {
-                let signer = PlainSigner(identity: PlantedWork.user("eve", right))
-                let payload = try Method.jobShow.payload(request, signedBy: signer)
-                let failure = await rights.pass(Method.jobShow.descriptor, payload, as: PlantedWork.user("eve", .read))
-                #expect(failure?.code == (right == .read ? nil : .notFound))
-            }
-        }
-    }
-
     @Test func `A hidden job is refused in the same words as a missing one`() async throws {
         try await ClusterBench.with(["a"]) { _, agents in
             let (agent, work) = (agents[0], try await PlantedWork(on: agents[0]))

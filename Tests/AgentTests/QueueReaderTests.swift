@@ -86,7 +86,7 @@ struct QueueReaderTests {
                 time: agent.base.now()
             )
             try await ClusterBench.until {
-                guard await replica.state.encryptsSensitiveFields else { return false }
+                guard await replica.state.encryptsSecrets else { return false }
                 return try await replica.propose(.function(.applyFunction(file, skipped: nil))).refusal == nil
             }
             let link = bench.network.link(of: agent.node, member: replica.member, directory: agent.base.directory)

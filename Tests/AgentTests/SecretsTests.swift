@@ -344,7 +344,7 @@ struct SecretsTests {
         }
     }
 
-    /// A store whose cluster has a node of the last release.
+    /// A store whose cluster has a node of the first release.
     private static func mixedDisk(_ bench: ClusterBench) async throws -> StateStore {
         let store = try await disk("a", bench)
         let replica = try await Replica(
@@ -371,27 +371,29 @@ struct SecretsTests {
         return store
     }
 
-    @Test func `Plaintext kept for an old agent is hidden from readers, and erased when that agent is gone`()
+    @Test func `Plaintext of an old release is erased when the state has been migrated`()
         async throws
     {
         try await Self.with { bench in
             let a = try await bench.agent("a", store: Self.mixedDisk(bench))
-            let job = try await Self.submit("one", to: a, on: "c")
+            let job = JobID(rawValue: "oneaaaaaaaaa")
+            let specification = Bench.specification("one") {
+                $0.environment = [.init(name: "EMPTY", value: ""), .init(name: "TOKEN", value: Self.value)]
+                $0.constraints.nodes = [NodeID(rawValue: "c")]
+            }
+            let submission = Submission(
+                id: job,
+                specification: specification,
+                submitter: Bench.user,
+                time: a.base.now()
+            )
+            try await ClusterBench.until { await !a.replica.state.checkpointKeys.isEmpty }
+            #expect(try await a.replica.propose(.job(.submit(submission))).refusal == nil)
             let key = try #require(await a.replica.state.checkpointKeys.last)
             let digits = String(decoding: try StateCoding.encode(key.secret), as: UTF8.self)
             let b = try await bench.agent("b", seeds: ["a"], store: Self.disk("b", bench))
             try await ClusterBench.until { await b.replica.state.job(job) != nil }
             for text in [Self.value, digits] { #expect(try Self.files(of: "b", bench, hold: text)) }
-
-            // What an administrator gets is what an old agent answers to everybody.
-            let full = try await a.ask(.jobShow, .with { $0.job.nameOrID = "one" })
-            let reader = RPCRequest(method: .jobShow, payload: ByteBuffer(), peer: Self.user("bo", .read))
-            let reviewed = try await b.assembly.routes.route(of: .jobShow).redactReply?(
-                ByteBuffer(message: full),
-                reader
-            )
-            let text = String(buffer: try #require(reviewed))
-            #expect(full.specificationJson.contains(Self.value) && text.contains("TOKEN") && !text.contains(Self.value))
 
             let loss = NodeCommand.nodeLost(node: NodeID(rawValue: "old"), reason: "", time: WallClock.now())
             try await a.replica.propose(.node(loss), in: a.replica.leadingTerm)
@@ -400,7 +402,6 @@ struct SecretsTests {
                 for text in [Self.value, digits] { #expect(try !Self.files(of: name, bench, hold: text)) }
             }
             #expect(a.base.keys.decrypt(await a.replica.state.checkpointKey(key.number))?.secret == key.secret)
-            #expect(try await Self.submit("one", to: a, on: "c") == job)
             let c = try await bench.agent("c", seeds: ["a"])
             try await Self.expectRunning(job, on: c)
             let question = WireCheckpointKeyRequest.with { ($0.job, $0.number) = (job.rawValue, key.number) }

@@ -133,7 +133,7 @@ struct WorkerRequestTests {
         }
     }
 
-    @Test func `A worker's assertion changes nothing, and keeps a role only for older clients' reads`() async throws {
+    @Test func `A worker's assertion changes nothing, and gets no user's role`() async throws {
         var plan = VoterPlan(stabilizationTime: .zero)
         plan.standbys = 0
         try await ClusterBench.with(["a"], voterPlan: plan) { bench, agents in
@@ -158,10 +158,7 @@ struct WorkerRequestTests {
                 }
                 return believed
             }
-            let reads: Set<WireMethod> = [
-                .status, .clusterMembers, .clusterEvents, .changes, .networkShow, .checkpointVerify,
-            ]
-            #expect(await believedMethods() == reads)
+            #expect(await believedMethods().isEmpty)
             #expect(await leader.replica.state.viewer(ofWorker: worker.node).seesAll)
             try await leader.replica.propose(.access(.allowVoters([leader.node], by: Self.administrator, time: .epoch)))
             #expect(await believedMethods().isEmpty)

@@ -165,25 +165,6 @@ struct JobKeyTests {
         }
     }
 
-    @Test func everyKeyRaisesTheVersionThatAJobNeeds() throws {
-        for key in Self.storedKeys where key.version > 1 {
-            let top = key.path.prefix { !".[".contains($0) }
-            // As few other keys as possible, because they could raise the version in its place.
-            let selections: [(String) -> Bool] = [
-                { key.path.hasPrefix($0) || $0.hasPrefix(key.path) }, { $0.hasPrefix(top) }, { _ in true },
-            ]
-            let candidates = selections.lazy.flatMap { isKept in
-                documents(with: key).map { $0.filter { isKept($0) || $0 == "name" || $0.hasPrefix("image") } }
-            }
-            let changing = candidates.first { parse($0) != nil && parse($0) != parse($0.filter { $0 != key.path }) }
-            let document = try #require(changing, "\(key.path)")
-            // Where the default is the newer behaviour, the job without the key needs the version.
-            let isOnByDefault = key.path == "route[].redirect"
-            let job = try #require(parse(document.filter { !isOnByDefault || $0 != key.path }), "\(key.path)")
-            #expect(job.safeVersion >= key.version, "\(key.path)")
-        }
-    }
-
     @Test func everyPrivateKeyIsAmongThePrivateValues() throws {
         func count(in document: Sketch) -> Int {
             parse(document).map { job in

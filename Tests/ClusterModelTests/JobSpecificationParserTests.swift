@@ -265,12 +265,12 @@ struct JobImageTests {
         expectProblem(minimal, at: "image", "folder is unknown", folder: "")
     }
 
-    @Test func `A SIF image is a file however its path is written, and needs agents that can unpack it`() throws {
+    @Test func `A SIF image is a file however its path is written`() throws {
         for image: Sketch in ["./tool.sif", "tool.sif", ["rootfsArchive": "tool.sif"]] {
             let job = try parse(minimal.with("image", image))
-            #expect(job.image == .rootArchive(path: "/home/me/tool.sif") && job.safeVersion == 10)
+            #expect(job.image == .rootArchive(path: "/home/me/tool.sif"))
         }
-        #expect(try parse(minimal.with("image", ["rootfs": "/srv/tool.sif"])).safeVersion == 1)
+        #expect(try parse(minimal.with("image", ["rootfs": "/srv/tool.sif"])).image.isSIF == false)
     }
 
     private func expectProblem(

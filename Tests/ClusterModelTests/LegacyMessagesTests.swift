@@ -6,15 +6,6 @@ import Testing
 struct LegacyMessagesTests {
     static let (n1, n2) = (NodeID(rawValue: "n1"), NodeID(rawValue: "n2"))
 
-    @Test func failuresGetTheirCodes() {
-        let read = LegacyMessages.reason(ofFailure:)
-        let taken = "The name 'job' belongs to job abc, which has not ended. Choose another name."
-        #expect(read(taken) == Reason(.nameTaken, job: JobID(rawValue: "abc")))
-        #expect(read("The address 10.0.0.2 belongs to job 'a' (abc), which has not ended.") == nil)
-        #expect(read("Not every node runs a version of godwitd that knows this.")?.code == .upgradeNeeded)
-        #expect(read("job 'a': `notify.mail` to b.org is not allowed here; ask")?.code == .notifyForbidden)
-    }
-
     @Test func exitsGetTheirNumbers() {
         let read = LegacyMessages.reason(ofExit:)
         #expect(read("exit code 3") == ContainerExit.exited(code: 3).reason(on: nil))

@@ -1,6 +1,7 @@
-import ClusterState
 import JobModel
 import Testing
+
+@testable import ClusterState
 
 /// Which starts repeat an interrupted run, and which OOM kills count against a run.
 struct AttemptTests {
@@ -10,7 +11,7 @@ struct AttemptTests {
             $0.retries.limit = 2
             change(&$0)
         }
-        bench.apply(.flow(.raiseToVersion12))
+        bench.state.version = 12
         return bench
     }
 

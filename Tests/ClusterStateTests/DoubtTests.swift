@@ -1,6 +1,7 @@
-import ClusterState
 import JobModel
 import Testing
+
+@testable import ClusterState
 
 extension Doubt {
     static let rows = Doubt(.files, "Rows may repeat", paths: ["/data/rows"])
@@ -93,7 +94,7 @@ struct DoubtTests {
 
     @Test func `Naming a generation accepts the files only when the job waits for that answer`() {
         var bench = Bench.running()
-        bench.apply(.flow(.raiseToVersion12))
+        bench.state.version = 12
         bench.checkpoint(at: 10)
         let generation = bench.job.lastGeneration
         let restore = Command.checkpoint(
@@ -120,7 +121,7 @@ struct DoubtTests {
 
     @Test func `Accepting a doubt about an older checkpoint accepts no files for the newest`() {
         var bench = Bench.running()
-        bench.apply(.flow(.raiseToVersion12))
+        bench.state.version = 12
         bench.checkpoint(at: 9)
         let older = bench.job.lastGeneration
         bench.checkpoint(at: 10)
@@ -137,7 +138,7 @@ struct DoubtTests {
 
     @Test func namingAGenerationAcceptsTheFilesOfThatRestoreOnly() {
         var bench = Bench.running { $0.checkpoint.onConflict = .wait }
-        bench.apply(.flow(.raiseToVersion12))
+        bench.state.version = 12
         bench.checkpoint(at: 10)
         let generation = bench.job.lastGeneration
         bench.apply(

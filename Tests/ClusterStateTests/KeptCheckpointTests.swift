@@ -1,6 +1,7 @@
-import ClusterState
 import JobModel
 import Testing
+
+@testable import ClusterState
 
 struct KeptCheckpointTests {
     private static let week = JobRecord.checkpointKeepTime.inSeconds
@@ -9,7 +10,7 @@ struct KeptCheckpointTests {
     private var state: ClusterState { flow.bench.state }
 
     init() throws {
-        flow.bench.apply(try #require(state.versionRaise(for: .keptCheckpoints)))
+        flow.bench.state.version = 12
         var limits = StateLimits()
         limits.endedJobs = 0
         flow.bench.apply(.job(.configure(limits)))

@@ -85,8 +85,8 @@ struct ObjectionTests {
             )
         )
         let (mixed, upgraded) = (Self.cluster(10, 9).state, Self.cluster(10, 10).state)
-        #expect(mixed.versionRefusal(to: command) != nil && !mixed.mayUse(.shutdownExits))
-        #expect(upgraded.versionRefusal(to: command) == nil && upgraded.mayUse(.shutdownExits))
+        #expect(mixed.versionRefusal(to: command) != nil)
+        #expect(upgraded.versionRefusal(to: command) == nil)
     }
 
     @Test func manyNodesAreCounted() {

@@ -124,7 +124,7 @@ extension Bench {
         _ schedule: JobSpecification.Schedule,
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) throws -> JobID {
-        if let raise = state.versionRaise(for: .extendedSchedules) { apply(raise) }
+        apply(.flow(.raiseVersion))
         var job = Self.specification(name, change)
         job.schedule = schedule
         var submission = Submission(

@@ -1,7 +1,8 @@
-import ClusterState
 import Foundation
 import JobModel
 import Testing
+
+@testable import ClusterState
 
 /// Two nodes and the service `shop`, with a clock that each command advances by a second.
 private struct Shop {
@@ -163,7 +164,7 @@ struct ServiceTests {
     @Test(arguments: ["/", "/admin"])
     func `A failed update that protects a route is paused, and keeps the protection`(path: String) {
         var shop = Shop(version: 12)
-        shop.run(.flow(.raiseToVersion12))
+        shop.bench.state.version = 12
         shop.serve()
         shop.finishUpdate()
         var route = ServiceRoute.http(host: "shop.example.org", path: path, certificate: nil)

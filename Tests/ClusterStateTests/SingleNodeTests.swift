@@ -18,38 +18,27 @@ struct SingleNodeTests {
         return .node(.registerNode(registration))
     }
 
-    @Test(arguments: [false, true])
-    func `An earlier release can join until a command needs the new version`(isNeeded: Bool) {
-        var state = ClusterState()
-        #expect(state.apply(register("knot", member: 1, speaks: state.versionToRegister)).refusal == nil)
-        #expect(state.version == StateVersion.initial && state.versionRefusal(to: .flow(.raiseVersion)) == nil)
-        if isNeeded { #expect(state.apply(.flow(.raiseVersion)).refusal == nil) }
-        #expect((state.apply(register("ruff", member: 2, speaks: StateVersion.initial)).refusal != nil) == isNeeded)
-        #expect(state.versionToRegister == (isNeeded ? 10 : StateVersion.newest))
-        #expect((state.versionRefusal(to: .flow(.raiseVersion)) == nil) == isNeeded)
-    }
-
-    @Test(arguments: [StateVersion.initial, StateVersion.newest])
+    @Test(arguments: [9, StateVersion.newest])
     func `A new cluster stays private unless a release without privacy joins it`(speaks: Int) throws {
         func state(startsPrivate: Bool?) -> ClusterState {
             var state = ClusterState()
             _ = state.apply(
                 .access(.setGates([.paths], closed: true, by: nil, time: .epoch, startsPrivate: startsPrivate))
             )
-            _ = state.apply(register("knot", member: 1, speaks: state.versionToRegister))
+            _ = state.apply(register("knot", member: 1, speaks: 9))
             #expect(state.access.isEnforced(.privacy) == (startsPrivate == true))
             #expect(state.apply(register("ruff", member: 2, speaks: speaks)).refusal == nil)
             return state
         }
         // 0.4.0 ignores the field, and must reach the same state.
-        #expect((state(startsPrivate: true) == state(startsPrivate: nil)) == (speaks == StateVersion.initial))
+        #expect((state(startsPrivate: true) == state(startsPrivate: nil)) == (speaks == 9))
     }
 
     @Test(arguments: [false, true])
     func `Jobs follow a single node to its new name`(wasRegistered: Bool) throws {
         var state = Bench.running().state
         let (old, new) = (try #require(state.job(Bench.id(1))?.node), NodeID(rawValue: "renamed"))
-        if wasRegistered { _ = state.apply(register(old.rawValue, member: 1, speaks: state.versionToRegister)) }
+        if wasRegistered { _ = state.apply(register(old.rawValue, member: 1, speaks: 9)) }
         #expect(state.needsRename(to: new) && !state.needsRename(to: old))
         #expect(state.apply(.node(.renameNode(to: new, time: Bench.at(10)))).refusal == nil)
         #expect(state.apply(register("renamed", member: 1, speaks: StateVersion.newest)).refusal == nil)

@@ -53,7 +53,7 @@ struct WorkerReadsTests {
     }
 
     @Test mutating func `The first workers of a new cluster get no label`() {
-        register([1], speaks: bench.state.versionToRegister)
+        register([1], speaks: 9)
         register([2, 3])
         allowVoters([1])
         #expect(!bench.state.has(.workerViews))

@@ -19,9 +19,8 @@ struct MaskedFoldersTests {
         let bytes = Array(text.utf8)
         let mounts = try MountEntry.parse(bytes.span)
         let restored = "external mnt[/proc/scsi]:godwit-mask-scsi\n"
-        #expect(MaskedFolders.dumpOptions(mounts: mounts, leavesOut: false) == restored)
         #expect(
-            MaskedFolders.dumpOptions(mounts: mounts, leavesOut: true)
+            MaskedFolders.dumpOptions(mounts: mounts)
                 == "external mnt[/proc/acpi]:godwit-mask-acpi\n" + restored
         )
     }
@@ -34,20 +33,17 @@ struct MaskedFoldersTests {
 
             """
         let bytes = Array(text.utf8)
-        let options = MaskedFolders.dumpOptions(mounts: try MountEntry.parse(bytes.span), leavesOut: true)
+        let options = MaskedFolders.dumpOptions(mounts: try MountEntry.parse(bytes.span))
         #expect(options == "external mnt[/proc/scsi]:godwit-mask-scsi\n")
     }
 
-    @Test func `A masked folder stays empty and read-only through dumps with and without it`() async throws {
+    @Test func `A masked folder stays empty and read-only through dumps`() async throws {
         try await TestNode.run { node in
-            let careful = try ContainerRuntime(node.configuration, slice: node.slice, criu: node.runtime.criu) { false }
             var running = try await node.runtime.start(node.request("a-1", ["/probe", "masked"]))
-            var packed: [Int] = []
-            for (number, runtime) in [careful, node.runtime, careful].enumerated() {
+            for number in 0..<2 {
                 #expect(try await node.line(of: running.id) { _ in true } == "read-only")
                 let options = CheckpointOptions(folder: try node.memoryFolder(), postDumpAction: .kill)
-                _ = try await runtime.checkpoint(running.id, options)
-                packed.append(try FileSystem.list("\(options.folder)/images").count { $0.hasPrefix("tmpfs-") })
+                _ = try await node.runtime.checkpoint(running.id, options)
                 try await node.runtime.remove(running.id)
                 let id = ContainerID(rawValue: "a-\(number + 2)")
                 running = try await node.runtime.restore(
@@ -56,7 +52,6 @@ struct MaskedFoldersTests {
                 #expect(try FileSystem.list("/proc/\(running.process.pid)/root/sys/firmware").isEmpty)
             }
             #expect(try await node.line(of: running.id) { _ in true } == "read-only")
-            #expect(packed[1] < packed[0] && packed[2] == packed[1], "\(packed)")
         }
     }
 }

@@ -33,16 +33,6 @@ struct ControlPlacementTests {
         }
     }
 
-    @Test func aSubmissionRaisesTheFormatOfASingleNodeAndAPlanDoesNot() async throws {
-        try await ControlBench.with { control in
-            let text = ControlBench.job("first")
-            _ = try await control.ask { try await $0.call(.jobPlan, .with { $0.document = .text(text) }) }
-            #expect(await !control.bench.replica.state.has(.jobMeasurements))
-            _ = try await control.ask { try await $0.call(.jobSubmit, .document(text)) }
-            #expect(await control.bench.replica.state.has(.jobMeasurements))
-        }
-    }
-
     @Test func planAndSubmissionAgreeAboutADeadlineThatNoNodeCanKeep() async throws {
         try await ControlBench.with { control in
             let more = "objective: {cpuTime: 10s, frame: 1m}\nconstraints: {node: srv21}\n"

@@ -65,7 +65,7 @@ struct LargeFilesTests {
     @Test(arguments: File.allCases) func planAndSubmitAgree(file: File) async throws {
         try await ClusterBench.with(["a"]) { _, agents in
             let (agent, content) = (agents[0], Data(file.text.utf8))
-            try await ClusterBench.until { await agent.replica.state.encryptsSensitiveFields }
+            try await ClusterBench.until { await agent.replica.state.encryptsSecrets }
             let planned = await failure { _ = try await agent.ask(.jobPlan, .with { $0.document.content = content }) }
             let submitted = await failure {
                 _ = try await agent.ask(.jobSubmit, .with { $0.document.content = content })

@@ -26,11 +26,8 @@ struct StatusProblemsTests {
             let disk = Problem(Reason(.storageFailed, node: NodeID(rawValue: node)), message: "The disk is full.")
             return .with { $0.report([site, disk], now: .epoch) }
         }
-        let old = WireStatusReply.with {
-            $0.problems = [site.message, "Job 'x' is late.", "Node e is being drained, but 'y' cannot leave it."]
-        }
-        let merged = StatusHandler.merge([site], survey(["b": reply(of: "b"), "c": reply(of: "c"), "d": old]))
-        #expect(merged.map(\.line) == ["b, c: The disk is full.", site.message, "Job 'x' is late."])
+        let merged = StatusHandler.merge([site], survey(["b": reply(of: "b"), "c": reply(of: "c")]))
+        #expect(merged.map(\.line) == ["b, c: The disk is full.", site.message])
     }
 
     @Test func `A long list is cut without losing a critical problem`() {

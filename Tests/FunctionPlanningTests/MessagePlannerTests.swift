@@ -1,7 +1,8 @@
-import ClusterState
 import FunctionPlanning
 import JobModel
 import Testing
+
+@testable import ClusterState
 
 /// The planner and the state machine together give each message one call, and acknowledge none without.
 struct MessagePlannerTests {
@@ -131,7 +132,7 @@ struct MessagePlannerTests {
     }
 
     @Test mutating func `A discarded message stays in the trash for seven days`() throws {
-        _ = world.state.apply(.flow(.raiseToVersion12))
+        world.state.version = 12
         receive([Self.message("a")])
         commit(calls[0])
         world.runNext(exitCode: 1)

@@ -76,16 +76,6 @@ struct BatchScriptTests {
         #expect(job.environment.contains(.init(name: "PATH", value: "/work/venv/bin:/usr/bin")))
     }
 
-    @Test func aClusterThatIsBeingUpgradedGetsTheJobWithoutTheNewKeys() async throws {
-        // As a 0.4.0 agent answers: without a reason.
-        var answer = WireFailure()
-        answer.message = "Not every node runs a version of godwitd that knows this; upgrade n2 first."
-        let old = CommandFailure(answer)
-        let (run, sent) = try await Self.submit([], to: ScriptedAgent().fail(nil, nil, old))
-        #expect(run.status == .success && run.diagnostics.contains("until all nodes are upgraded"))
-        #expect(sent.map(\.requiredVersion) == [10, 9])
-    }
-
     @Test func bytesThatAreNoTextAreEscaped() throws {
         let (job, _) = try Self.convert(Array("#!/bin/sh\necho \\ ".utf8) + [0xE9, 0x31, 0x0D, 0x0A])
         #expect(job.arguments[0] == "#!/bin/sh\necho \\0134 \\03511\\0015\n" && job.command[2].contains("printf %b"))

@@ -78,27 +78,34 @@ struct CheckpointTests {
             WireCheckpointExportReply.with { $0.data = Data("de".utf8) },
         ]
         let cut = ScriptedAgent().stream(parts, then: CommandFailure(.unreachable, "the agent closed the connection"))
-        let broken = await execute("checkpoint", "export", "linpack", "-f", file, agent: cut)
+        let broken = await execute("checkpoint", "export", "linpack", "--out", file, agent: cut)
         #expect(broken.status == .unreachable)
         let short = await execute(
             "checkpoint",
             "export",
             "linpack",
-            "-f",
+            "--out",
             file,
             agent: ScriptedAgent().stream([parts[0]])
         )
         #expect(short.status == .failure && short.diagnostics.contains("3 of 5 bytes"))
         #expect(try FileManager.default.contentsOfDirectory(atPath: folder.path).isEmpty)
         let agent = ScriptedAgent().stream(parts)
-        let run = await execute("checkpoint", "export", "linpack", "--generation", "4", "-f", file, agent: agent)
+        let run = await execute("checkpoint", "export", "linpack", "--generation", "4", "--out", file, agent: agent)
         #expect(run.output.contains("is not encrypted") && run.status == .success, "\(run.diagnostics)")
         #expect(try folder.read("out.tar") == "abcde")
         let mode = try FileManager.default.attributesOfItem(atPath: file)[.posixPermissions] as? Int
         #expect(mode == 0o600)
-        let again = await execute("checkpoint", "export", "linpack", "-f", file, agent: ScriptedAgent().stream(parts))
+        let again = await execute(
+            "checkpoint",
+            "export",
+            "linpack",
+            "--out",
+            file,
+            agent: ScriptedAgent().stream(parts)
+        )
         #expect(again.status == .failure && again.diagnostics.contains("--replace"))
-        let piped = await execute("checkpoint", "export", "linpack", "-f", "-", agent: ScriptedAgent().stream(parts))
+        let piped = await execute("checkpoint", "export", "linpack", "--out", "-", agent: ScriptedAgent().stream(parts))
         #expect(piped.output == "abcde")
     }
 
@@ -123,10 +130,10 @@ struct CheckpointTests {
 
     @Test func aRemovalNamesTheGeneration() async {
         let agent = ScriptedAgent().answer(WireCheckpointRemoveReply.with { $0.nodes = ["knot", "stint"] })
-        let run = await execute("checkpoint", "rm", "linpack", "3", "--force", agent: agent)
+        let run = await execute("checkpoint", "remove", "linpack", "3", "--force", agent: agent)
         #expect(run.output == "checkpoint 3 of linpack is removed\n")
         let request = agent.requests(WireCheckpointRemoveRequest.self).first
         #expect(request?.generation == 3 && request?.force == true)
-        #expect(await execute("checkpoint", "rm", "linpack").status == .usage)
+        #expect(await execute("checkpoint", "remove", "linpack").status == .usage)
     }
 }

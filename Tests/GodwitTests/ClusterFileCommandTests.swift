@@ -61,7 +61,7 @@ struct ClusterFileCommandTests {
             commands.append(words)
         }
         #expect(commands.count == 16)
-        for words in commands.map(FormerSpellings.replaced) {
+        for words in commands {
             #expect(throws: Never.self, "\(words)") { try Godwit.parseAsRoot(words) }
         }
     }

@@ -1,3 +1,5 @@
+import Methods
+import ClusterModel
 import ControlMessages
 import SwiftProtobuf
 
@@ -22,7 +24,7 @@ extension Scene {
         reply.term = 7
         reply.nodeCount = 5
         reply.jobsAtRisk = 0
-        reply.problems = []
+        (reply.problems, reply.problemDetails, reply.verdict) = ([], [], "")
         reply.health = health
         change(&reply)
         return reply
@@ -54,7 +56,8 @@ extension Scene {
                 .with { ($0.node, $0.notAfterUnixSeconds) = ("stint", noon + 86_400 * 90) }
             ]
             $0.jobsAtRisk = 2
-            $0.problems = ["Job 'linpack' is expected to miss its deadline; `godwit job explain linpack` says why."]
+            let message = "Job 'linpack' is expected to miss its deadline; `godwit job explain linpack` says why."
+            $0.report([Problem(Reason(.jobProblem), message: message)], now: Timestamp(seconds: noon))
         }
     }
 

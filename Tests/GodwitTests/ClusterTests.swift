@@ -1,3 +1,4 @@
+import Methods
 import ClusterModel
 import Reports
 import ControlMessages
@@ -154,8 +155,7 @@ struct ClusterTests {
             return agent
         }
         let asked = agent()
-        let run = await execute("cluster", "events", "--limit", "5", "--node", "ruff", agent: asked)
-        #expect(run.output.split(separator: "\n").count == 2)
+        _ = await execute("cluster", "events", "--limit", "5", "--node", "ruff", agent: asked)
         try expectGolden(await execute("cluster", "events", agent: agent()).output, "cluster-events.txt")
         let request = try #require(asked.requests(WireClusterEventsRequest.self).first)
         #expect(request.limit == 5 && !request.follow && request.node == "ruff")
@@ -164,7 +164,7 @@ struct ClusterTests {
         try expectGolden(json, "cluster-events.json")
     }
 
-    @Test func eventsAreFilteredAlsoWhereTheAgentIsTooOldForIt() async throws {
+    @Test func eventsAreFilteredByUserAndTime() async throws {
         let agent = ScriptedAgent()
         agent.state.withLock { $0.events = [[.with { $0.events = Scene.events }]] }
         let run = await execute(
@@ -178,8 +178,9 @@ struct ClusterTests {
             "2100-01-01T01:00+01:00",
             agent: agent
         )
-        #expect(run.output.split(separator: "\n").count == 1 && run.output.contains("as claimed by dunlin"))
+        #expect(run.output.contains("as claimed by dunlin"))
         let request = try #require(agent.requests(WireClusterEventsRequest.self).first)
+        #expect(Scene.events.count(where: request.matches) == 1)
         #expect(request.sinceUnixSeconds == 86_400 && request.untilUnixSeconds == 4_102_444_800)
         #expect(await execute("cluster", "events", "--since", "yesterday").status == .usage)
         #expect(await execute("cluster", "events", "--since", "2d").status == .success)
@@ -191,7 +192,7 @@ struct ClusterTests {
             $0.events = [[.with { $0.events = [Scene.events[2]] }], [.with { $0.events = Scene.events }]]
         }
         _ = agent.fail(nil, nil, failure(.forbidden, "enough"))
-        let run = await execute("cluster", "events", "--watch", "--limit", "0", agent: agent)
+        let run = await execute("cluster", "events", "--follow", "--limit", "0", agent: agent)
         #expect(run.output.split(separator: "\n").count == Scene.events.count - 3)
     }
 
@@ -205,7 +206,7 @@ struct ClusterTests {
             ]
         }
         _ = agent.fail(nil, nil, nil, nil, failure(.forbidden, "enough"))
-        let run = await execute("cluster", "events", "--watch", agent: agent)
+        let run = await execute("cluster", "events", "--follow", agent: agent)
         #expect(run.status == .forbidden)
         #expect(run.output.split(separator: "\n").count == Scene.events.count)
         #expect(run.diagnostics.split(separator: "\n").count { $0.contains("reconnecting") } >= 1)
@@ -332,7 +333,7 @@ struct ClusterTests {
         let file = "\(folder.path)/alice.pem"
         _ = await execute(["ca", "init", "--cluster", "lab"] + place)
         _ = await execute(
-            ["ca", "issue", "--user", "alice", "--role", "submit", "--lifetime", "2d", "--out", file] + place
+            ["ca", "issue", "--user", "alice", "--role", "submit", "--for", "2d", "--out", file] + place
         )
         let before = try folder.read("alice.pem")
         func shown(_ file: String) async -> Substring? {

@@ -177,11 +177,6 @@ struct CommandTests {
         #expect(refused.diagnostics == "godwit: the deadline of 'late' cannot be kept\n")
         #expect(refusing.requests(WireJobPlanRequest.self).isEmpty)
 
-        // An agent of 0.4.0 sends only the text.
-        let text = "'late' was not submitted. Submit it with --allow-infeasible to have it tried all the same"
-        let older = ScriptedAgent().fail(failure(.conflict, text))
-        #expect(await execute("job", "submit", "-", agent: older, input: "name: late").status == .refused)
-
         let feasible = ScriptedAgent().fail(failure(.conflict, "there is a job 'late' already"))
         #expect(await execute("job", "submit", "-", agent: feasible, input: "name: late").status == .failure)
     }

@@ -1,3 +1,5 @@
+import Methods
+import ClusterModel
 import JobModel
 import ControlMessages
 import SwiftProtobuf
@@ -320,7 +322,8 @@ enum Scene {
             $0.capacityVcpus = 4
             $0.allocatedVcpus = 3.5
             $0.uptimeSeconds = 93_784
-            $0.problems = ["The state folder has 200 MiB left: free space, or move it with state.folder."]
+            let message = "The state folder has 200 MiB left: free space, or move it with state.folder."
+            $0.report([Problem(Reason(.agentProblem), message: message)], now: Timestamp(seconds: noon))
         }
     }
 

@@ -37,7 +37,6 @@ struct StatusCheckTests {
         let replies = [
             Scene.status { $0.health.futureVoters = ["n4", "n5"] }, reporting(.siteProblem, "A link is down."),
             reporting(.drainBlocked, "It cannot leave.", job: JobID(rawValue: "k3vq7m2xw5ab")),
-            Scene.status { $0.problems = ["Something that a 0.4.0 agent says."] },
         ]
         for reply in replies { #expect(HealthSummary(reply, .reader()).summary == "degraded") }
         #expect(HealthSummary(reporting(.storageFailed, "The disk is full."), .reader()).summary == "critical")

@@ -59,7 +59,7 @@ struct TrustTests {
         let folders = try (0..<3).map { _ in try TemporaryFolder() }
         let (root, issuer, second) = (folders[0].path, folders[1].path, folders[2].path)
         _ = await execute("ca", "init", "--cluster", "lab", "--folder", root)
-        let made = await execute("ca", "delegate", "--site", "tundra", "--out", issuer, "--folder", root)
+        let made = await execute("ca", "intermediate", "--site", "tundra", "--out", issuer, "--folder", root)
         #expect(made.status == .success, "\(made.diagnostics)")
         let shown = await execute("ca", "show", "\(issuer)/ca.crt").output
         #expect(shown.contains("intermediate CA") && shown.contains("site         tundra"), "\(shown)")

@@ -121,21 +121,6 @@ struct VerbTests {
         #expect(Self.commands.contains { $0.path == "\(group) plan" })
     }
 
-    @Test func everyFormerSpellingIsUnlistedAndLeadsToAListedOne() {
-        let paths = Set(HelpTests.entries.map { $0.words.dropFirst().joined(separator: " ") })
-        for former in FormerSpellings.commands.keys {
-            let current = FormerSpellings.replaced(in: former.split(separator: " ").map(String.init))
-            #expect(paths.contains(current.joined(separator: " ")), "\(former)")
-            #expect(!paths.contains(former))
-        }
-        for (path, names) in FormerSpellings.flags {
-            let matching = Self.commands.filter { "\($0.path) ".hasPrefix("\(path) ") }
-            let listed = Set<String>(matching.flatMap { Array($0.flags) })
-            #expect(listed.isSuperset(of: names.values), "\(path)")
-            #expect(listed.isDisjoint(with: names.keys), "\(path)")
-        }
-    }
-
     @Test(arguments: [
         ("service rm shop", "service remove shop"), ("token remove", "token revoke"), ("secret create", "secret set"),
         ("function ls", "function list"), ("workspace template rm lab", "workspace template remove lab"),
@@ -157,7 +142,7 @@ struct VerbTests {
             list.calls.append(call)
         }
         let agent = ScriptedAgent().answer(function).answer(list)
-        let run = await execute("function", "logs", "f", "--calls", "2", "--tail", "5", agent: agent)
+        let run = await execute("function", "logs", "f", "--limit", "2", "--tail", "5", agent: agent)
         let requests = agent.requests(WireJobLogsRequest.self)
         #expect(run.status == .success)
         #expect(requests.map(\.job.nameOrID) == ["f[2]", "f[3]"])

@@ -16,7 +16,6 @@ struct LimitCheckpointTests {
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) async throws -> (bench: Bench, id: JobID, end: Timestamp) {
         let bench = try await Bench.started()
-        if let raise = await bench.replica.state.versionRaise(for: .keptCheckpoints) { try await bench.propose(raise) }
         var job = Bench.specification()
         job.scheduling.timeLimit = .seconds(20)
         change(&job)

@@ -28,7 +28,7 @@ struct MigrationSourceShellTests {
         let request = MigrationSourceRequest(job: Self.key.job, number: 7, incarnation: Self.key.incarnation)
         let shell = MigrationSourceShell(
             MigrationSourceOperation(resuming: request, now: .now),
-            of: .init(key: Self.key, specification: specification, hasOlderNodes: false),
+            of: .init(key: Self.key, specification: specification),
             proposals: .init(
                 handOver: { _ in .undecided },
                 // The destination has all already: nobody asked this agent for anything before it knew.

@@ -143,7 +143,7 @@ extension NodeControllerCheckpointTests {
             await bench.gone(id)
             let record = try await bench.job(id)
             #expect(record.state == .failed)
-            #expect(record.message.hasSuffix("The job has `checkpoint.recovery: fail`."))
+            #expect(record.message.contains("The job has `checkpoint.recovery: fail`."))
             return await bench.stop()
         }
         try await bench.until(id, "it runs anew") { $0.state == .running && $0.incarnation.rawValue == 2 }
@@ -305,42 +305,6 @@ extension NodeControllerCheckpointTests {
             try await bench.sentences(id, .warned) == [
                 "Waits to resume from checkpoint 2. No room in memory. It is retried automatically, at least once a minute; "
                     + "`godwit job restore job` retries now, and with --from-beginning restarts the job."
-            ]
-        )
-        await bench.stop()
-    }
-
-    /// The loop in which an agent tries by itself, while some node does not know jobs that wait in the queue for a
-    /// cause to pass.
-    @Test func noWorkIsThrownAwayWhileTheClusterIsBeingUpgraded() async throws {
-        let bench = Bench()
-        let knot = NodeRegistration(
-            node: Bench.node,
-            member: 1,
-            site: SiteID(rawValue: "coast"),
-            address: "127.0.0.1:1",
-            vcpus: 2,
-            memory: .gibibytes(4),
-            speaks: 6,
-            time: bench.time.now
-        )
-        try await bench.write([.node(.registerNode(knot))])
-        try await bench.start()
-        let id = try await suspended(bench)
-        #expect(await !bench.replica.state.retriesBlockedRestores)
-        bench.images.failExtracting(
-            .unavailable(reason: "no room in memory"),
-            .unavailable(reason: "no room in memory")
-        )
-        try await bench.propose(
-            .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
-        )
-        let record = try await bench.until(id, "it runs on") { $0.state == .running }
-        #expect(record.ledger.total == .seconds(20), "the newest checkpoint was given up for a lack of room")
-        #expect(record.incarnation.rawValue == 2)
-        #expect(
-            try await bench.sentences(id, .warned) == [
-                "Checkpoint 2 cannot be restored yet: no room in memory. It is tried again until that works or the job is cancelled."
             ]
         )
         await bench.stop()

@@ -148,9 +148,11 @@ struct NodeControllerClaimTests {
         let gate = bench.disk.hold()
         async let outcomes = bench.controller.proposeAndBegin(commands)
         try await Bench.wait { await bench.replica.lastIndex > before }
-        #expect(await bench.replica.lastIndex == before + 5, "only the first has room to begin")
+        #expect(await bench.replica.lastIndex == before + 1)
         gate.open()
         #expect(try await outcomes.map(\.acceptance?.submitted) == [fits, nil, waits, nil])
+        #expect(try await bench.job(fits).state != .queued)
+        #expect(try await bench.job(waits).state == .queued, "only the first has room to begin")
         try await bench.until(fits, "it runs") { $0.state == .running }
         bench.host.end(bench.key(fits), .exited(code: 0))
         try await bench.until(waits, "it runs without a tick") { $0.state == .running }

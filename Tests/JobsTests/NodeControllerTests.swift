@@ -331,12 +331,13 @@ struct NodeControllerTests {
             try await bench.propose(cancel)
         }
         let record = try await bench.until(id, "it is cancelled") { $0.state == .cancelled }
-        #expect(record.message == "Cancelled by ada.")
+        #expect(record.message.hasPrefix("Cancelled by ada."))
         await bench.gone(id)
         #expect(!bench.host.running.contains { $0.job == id })
         await bench.released(id)
-        try await bench.until(id, "its checkpoints are deleted") { $0.catalog.isEmpty }
-        #expect(bench.images.generations(of: id) == [], "checkpoints of an ended job stayed")
+        let keptCount = record.keepsCheckpoint ? 1 : 0
+        try await bench.until(id, "its other checkpoints are deleted") { $0.catalog.count == keptCount }
+        #expect(bench.images.generations(of: id).count == keptCount, "checkpoints of an ended job stayed")
         await bench.stop()
     }
 

@@ -13,7 +13,6 @@ struct OOMKillTests {
 
     @Test func aJobFailsAlthoughItsProgramSucceeds() async throws {
         let bench = try await Bench.started()
-        try await bench.propose(.flow(.raiseToVersion12))
         let id = try await bench.running(Self.small)
         bench.host.change(bench.key(id)) { $0.memoryKills = 1 }
         bench.host.end(bench.key(id), .exited(code: 0))

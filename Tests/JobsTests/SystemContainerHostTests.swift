@@ -136,7 +136,6 @@ struct SystemContainerHostTests {
             supplier: NoSupplier(),
             datasets: NoSupplier(),
             mirroring: nil,
-            clusterVersion: { 9 },
             logger: Logger(label: "test")
         )
     }

@@ -367,7 +367,7 @@ struct PeersRoutingTests {
 
     @Test func `When a job's node is away its record is shown from here, and it cannot be resized`() async throws {
         try await Self.withLeader { bench, agents in
-            agents[1].routing.hold("gull", .at(agents[2].node))
+            for agent in agents.prefix(2) { agent.routing.hold("gull", .at(agents[2].node)) }
             agents[1].local.answer { $0.reply(WireJobShowReply.with { $0.exit = "from here" }) }
             await agents[2].stop()
             let user = try await bench.user(at: agents[1])

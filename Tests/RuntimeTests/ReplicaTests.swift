@@ -193,7 +193,7 @@ struct ReplicaTests {
 
     @Test func `A state that is large without any job does not hold up the log for its snapshot`() async throws {
         let (store, gate) = (InMemoryStateStore(), Gate())
-        let replica = try await Self.replica(HeldStateStore(store, snapshotGate: gate), snapshotInterval: 1000)
+        let replica = try await Self.replica(HeldStateStore(store, snapshotGate: gate), snapshotInterval: 2)
         func revocation(_ number: Int) -> Command {
             let subject = Revocation.Subject.identity("spiffe://flock/user/u\(number)")
             return .trust(.revoke(Revocation(subject, by: Bench.user, time: Self.start, reason: nil)))

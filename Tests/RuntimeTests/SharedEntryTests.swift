@@ -21,20 +21,18 @@ struct SharedEntryTests {
         #expect(throws: StorageError.self) { try SharedEntry.commands(in: entries[0].dropLast()) }
     }
 
-    @Test(arguments: [true, false])
-    func `Commands share an entry only from version 10, each with its own outcome`(isNew: Bool) async throws {
+    @Test func `Commands share an entry, each with its own outcome`() async throws {
         let bench = Bench()
         func open() async throws -> Replica {
             try await Replica(store: bench.store, metrics: bench.metrics, logger: bench.logger)
         }
         let replica = try await open()
-        if isNew { try await replica.propose(.flow(.raiseVersion)) }
         let before = await replica.applied
         let outcomes = try await replica.propose(
             ["a", "a", "b"].map { bench.submission(bench.newID(), Bench.specification($0)) }
         )
         #expect(outcomes.map { $0.refusal == nil } == [true, false, true])
-        #expect(await replica.applied - before == (isNew ? 1 : 3))
+        #expect(await replica.applied - before == 1)
         await replica.close()
         #expect(try await open().state.jobCount == 2)
     }

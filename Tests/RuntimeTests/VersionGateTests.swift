@@ -48,7 +48,7 @@ struct VersionGateTests {
         let outcomes = try await replica.propose([Self.submission("one"), new, Self.submission("two")])
         #expect(outcomes.map(\.refusal?.code) == [nil, .conflict, nil])
         #expect(try await replica.propose(new).refusal?.message.hasSuffix("upgrade node a (0.0.6) first.") == true)
-        #expect(await replica.lastIndex == before + 2)
+        #expect(await replica.lastIndex == before + 1)
         try await replica.propose(Self.node(speaks: 7, replica))
         #expect(try await replica.propose(new).refusal == nil)
     }
@@ -88,13 +88,13 @@ struct VersionGateTests {
 
     @Test func `A method that is too new is refused before its route is asked`() async throws {
         // Another node is the old one: an agent corrects its own record.
-        let used = { (_: String) in try await ClusterBench.usedStore { Self.node("old", speaks: 5, $0) } }
+        let used = { (_: String) in try await ClusterBench.usedStore { Self.node("old", speaks: 11, $0) } }
         let patient = FencingConfiguration(partitionTimeout: .seconds(3600))
         try await ClusterBench.with(["a"], fencing: patient, store: used) { _, agents in
-            for (version, code) in [(5, RPCFailure.Code.conflict), (6, .notFound)] {
+            for (version, code) in [(11, RPCFailure.Code.conflict), (12, .notFound)] {
                 try await agents[0].replica.propose(Self.node("old", speaks: version, agents[0].replica))
                 let refusal = await failure {
-                    _ = try await agents[0].ask(.jobMigrate, .with { $0.job = .named("none") })
+                    _ = try await agents[0].ask(.jobAccept, .with { $0.job = .named("none") })
                 }
                 #expect(refusal?.code == code)
             }

@@ -25,7 +25,6 @@ struct ScanControllerTests {
         )
         registration.speaks = 11
         try apply(.node(.registerNode(registration)))
-        if let raise = state.versionRaise(for: .imageFacts) { try apply(raise) }
         for name in ["a", "b", "c"] {
             var first = version("1")
             first.image = ImageFacts(digest: "sha256:\(name)")

@@ -16,11 +16,4 @@ struct RPCFailureTests {
         let bytes: [UInt8] = try RPCFailure(.conflict, "no", reason: reason).wire.serializedBytes()
         #expect(RPCFailure(try WireFailure(serializedBytes: bytes)).reason == reason)
     }
-
-    @Test func onlyAFailureWithoutAReasonIsReadFromItsMessage() {
-        var wire = RPCFailure(.conflict, "The name 'a' belongs to job abc, which has not ended.").wire
-        #expect(RPCFailure(wire).reason.code.rawValue == "conflict")
-        wire.clearReason()
-        #expect(RPCFailure(wire).reason == Reason(.nameTaken, job: JobID(rawValue: "abc")))
-    }
 }

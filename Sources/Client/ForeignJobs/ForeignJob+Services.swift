@@ -1,11 +1,6 @@
 package import JobModel
 
 extension ForeignJob {
-    /// The service file keys that agents of version 0.5.0 do not support, and without which that release ran the file.
-    package static let newerServiceKeys: Set = [
-        "secrets.mode", "health.headers", "liveness.headers", "restart", "aliases",
-    ]
-
     /// The maximum number of services in one file.
     private static let serviceLimit = 64
 
@@ -75,9 +70,6 @@ extension [Draft] {
 }
 
 extension [ForeignJob] {
-    /// Whether these services can also be applied one by one, which is all that agents of version 0.5.0 can do.
-    package var workWithoutStack: Bool { allSatisfy { !$0.isStep && $0.createdVolumes.isEmpty } }
-
     /// The remarks on all services of a file, each once, in the order of the file.
     package var remarks: [Remark] {
         var seen: Set<Remark> = []

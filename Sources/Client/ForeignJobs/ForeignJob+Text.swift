@@ -5,11 +5,10 @@ import JobModel
 extension ForeignJob {
     /// The job as YAML, with the remarks above it and a reason beside each line that has one.
     ///
-    /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit. With
-    /// `usesCompatibleKeys`, keys get the names that agents of earlier releases know.
-    package func text(named name: String, without keys: Set<String> = [], usesCompatibleKeys: Bool = false) -> String {
+    /// The text has no control characters except tabs and newlines. `keys` lists the key paths to omit.
+    package func text(named name: String, without keys: Set<String> = []) -> String {
         let lines =
-            Self.header(kind, remarks) + body(named: name, without: keys, usesCompatibleKeys: usesCompatibleKeys)
+            Self.header(kind, remarks) + body(named: name, without: keys)
         return lines.joined(separator: "\n") + "\n"
     }
 
@@ -18,12 +17,11 @@ extension ForeignJob {
             + remarks.map { "# " + ($0.line > 0 ? "line \($0.line): " : "") + escaped($0.text) }
     }
 
-    fileprivate func body(named name: String, without keys: Set<String>, usesCompatibleKeys: Bool) -> [String] {
+    fileprivate func body(named name: String, without keys: Set<String>) -> [String] {
         var lines: [String] = []
         for (key, value) in Self.removing(keys, of: document).pairs {
-            let written = usesCompatibleKeys ? JobKey.compatibleName(of: key.text) : key.text
             let isName = key.text == "name" || key.text == "workflow"
-            write(written, isName ? .text(name) : value, path: key.text, indent: "", into: &lines)
+            write(key.text, isName ? .text(name) : value, path: key.text, indent: "", into: &lines)
         }
         return lines
     }
@@ -111,7 +109,7 @@ extension [ForeignJob] {
         {
             lines.append(key + ":")
             for member in members {
-                let body = member.body(named: member.name, without: [], usesCompatibleKeys: false)
+                let body = member.body(named: member.name, without: [])
                 for (index, line) in body.enumerated() {
                     lines.append(line.isEmpty ? "" : (index == 0 ? "  - " : "    ") + line)
                 }

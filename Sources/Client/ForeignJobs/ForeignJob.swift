@@ -47,9 +47,6 @@ package struct ForeignJob: Sendable {
     /// The explanatory comments of the converted file, by key path.
     let keyComments: [String: String]
 
-    /// The keys that agents of version 0.4.0 do not support; a job without them behaves as it did in that version.
-    package static let newerKeys: Set = ["stop.allProcesses", "stop.atTimeLimit", "resources.requireCpus", "logFile"]
-
     /// Decodes a script, replacing invalid UTF-8, or returns nil if the file is not a script.
     package static func text(ofScript bytes: [UInt8], assumingScript: Bool = false) -> String? {
         let repaired = { Array(String(decoding: bytes, as: UTF8.self).utf8) }

@@ -138,6 +138,8 @@ struct SlurmScript {
                 options[name] = lacksValue && name != "wrap" ? nil : option
             } else if let omission = Self.unsupportedOptions.first(where: { $0.keys.fields.contains(name) }) {
                 option.remark(omission.difference, omission.reason)
+            } else if words[0].contains(where: "\u{2013}\u{2014}".contains) {
+                draft.refuse(option.position, words[0], "it has a typographic dash; type -- in its place")
             } else if isSbatch {
                 draft.refuse(
                     option.position,
@@ -189,14 +191,10 @@ struct SlurmScript {
     }
 
     private func readArray() {
-        // Agents of version 0.4.0 do not number jobs, so a random number serves as the fallback. `sbatch` uses 0
-        // instead, because a retried request must be identical. It never needs the fallback, since 0.4.0 agents refuse
-        // its jobs.
-        let number = draft.submitter.sbatch == nil ? draft.submitter.fallbackJobNumber : 0
         guard let array = options["array"], let indices = array.makeArray() else {
-            return script.setAtLaunch("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-\(number)}")
+            return script.setAtLaunch("SLURM_JOB_ID SLURM_JOBID", to: "${GODWIT_JOB_NUMBER:-0}")
         }
-        script.setAtLaunch("SLURM_ARRAY_JOB_ID", to: "${GODWIT_ARRAY_NUMBER:-\(number)}")
+        script.setAtLaunch("SLURM_ARRAY_JOB_ID", to: "${GODWIT_ARRAY_NUMBER:-0}")
         script.set("SLURM_ARRAY_TASK_COUNT", to: indices.count)
         script.set("SLURM_ARRAY_TASK_MIN", to: indices[0])
         script.set("SLURM_ARRAY_TASK_MAX", to: indices[indices.count - 1])

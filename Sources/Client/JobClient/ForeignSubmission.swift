@@ -41,7 +41,7 @@ extension Submission {
         {
             needsAccess = true
         }
-        // Tolerate refusals: older agents lack these calls, and a user who may only plan cannot list secrets.
+        // Tolerate refusals: a user who may only plan cannot list secrets.
         if needsAccess || jobs.contains(where: { $0.needsAllowedFolders || $0.isScript }) {
             defaults =
                 try await unlessRefused { ClusterDefaults(try await $0.call(.accessShow), user: $0.user) } ?? defaults
@@ -90,7 +90,7 @@ extension Submission {
             let name = job.name(avoiding: taken)
             var document = source
             document.name += " (converted)"
-            document.content = Data(job.text(named: name, without: omittedKeys, usesCompatibleKeys: true).utf8)
+            document.content = Data(job.text(named: name, without: omittedKeys).utf8)
             do { return try await sendRequest(document) } catch let error as any AgentFailure {
                 let failure = error.rpcFailure
                 attemptCount += 1
@@ -104,14 +104,6 @@ extension Submission {
                     omittedKeys.insert(Self.keepFilesKey).inserted
                 {
                     report(.remarks([Remark(note: "until the agents are upgraded, \(Self.keepFilesKey) is left out")]))
-                } else if Self.needsUpgrade(failure), conversion.sbatch == nil,
-                    omittedKeys.isDisjoint(with: ForeignJob.newerKeys)
-                {
-                    omittedKeys.formUnion(ForeignJob.newerKeys)
-                    let note =
-                        "until all nodes are upgraded, the time limit kills a job without a grace period, a "
-                        + "cancellation signals only its first process, and it may get fewer CPUs than it asks for"
-                    report(.remarks([Remark(note: note)]))
                 } else if failure.code == .forbidden, job.isScript, job.has("user"), omittedKeys.insert("user").inserted
                 {
                     // Retry without `user`: if the submitter is mapped to a Unix user, the cluster runs the script as
@@ -122,12 +114,6 @@ extension Submission {
                 }
             }
         }
-    }
-
-    /// Whether the agent, or another node of its cluster, is too old for a key.
-    private static func needsUpgrade(_ failure: RPCFailure) -> Bool {
-        failure.problems.contains { ForeignJob.newerKeys.contains($0.path) }
-            || failure.reason.code == .upgradeNeeded
     }
 
     /// The names of the jobs that have not ended; none for a user who may not list them.

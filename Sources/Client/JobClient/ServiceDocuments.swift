@@ -6,21 +6,12 @@ import JobFile
 import Methods
 import YAML
 
-/// One service or function of a file.
-struct ServiceDocument {
-    var document: WireDocument
-    /// A converted service without the keys that older agents refuse; nil if it has none of them.
-    var forOlderAgents: WireDocument?
-}
-
 /// What a file for `service apply` describes.
-struct ServiceFile {
-    /// The stack file, if the services are applied together.
-    var stack: WireDocument?
-    /// The services, in the order in which to apply them one by one.
-    ///
-    /// Beside a stack, they are for a cluster that is too old for stacks; without them, such a cluster is refused.
-    var services: [ServiceDocument] = []
+enum ServiceFile {
+    /// Services that are applied together.
+    case stack(WireDocument)
+    /// Services or functions, in the order in which to apply them.
+    case separate([WireDocument])
 }
 
 extension Submission {
@@ -39,8 +30,7 @@ extension Submission {
         }
         guard let first = services.first else {
             try requireNoConversionOption()
-            if try isStackFile() { return ServiceFile(stack: source) }
-            return ServiceFile(services: try nativeDocuments().map { ServiceDocument(document: $0) })
+            return try isStackFile() ? .stack(source) : .separate(nativeDocuments())
         }
         report(.remarks(services.remarks))
         let differences = services.differences(beyond: conversion.acceptedDifferences)
@@ -48,24 +38,18 @@ extension Submission {
             throw SubmissionFailure.differs(first.kind, accept: conversion.acceptedDifferences + differences)
         }
         if !isPlan { try await storeSecretFiles(of: services) }
-        let documents: [ServiceDocument] = services.map { service in
+        func document(_ remark: String, _ text: String) -> WireDocument {
             var document = source
-            document.name += services.count == 1 ? " (converted)" : " (\(service.name), converted)"
-            document.content = Data(service.text(named: service.name).utf8)
-            var compatibleDocument = document
-            compatibleDocument.content = Data(
-                service.text(named: service.name, without: ForeignJob.newerServiceKeys).utf8
-            )
-            return ServiceDocument(
-                document: document,
-                forOlderAgents: compatibleDocument == document ? nil : compatibleDocument
-            )
+            document.name += " (\(remark))"
+            document.content = Data(text.utf8)
+            return document
         }
-        guard let stackText = services.stackText else { return ServiceFile(services: documents) }
-        var stack = source
-        stack.name += " (converted)"
-        stack.content = Data(stackText.utf8)
-        return ServiceFile(stack: stack, services: services.workWithoutStack ? documents : [])
+        if let text = services.stackText { return .stack(document("converted", text)) }
+        return .separate(
+            services.map {
+                document(services.count == 1 ? "converted" : "\($0.name), converted", $0.text(named: $0.name))
+            }
+        )
     }
 
     /// Whether the source is a stack file; throws if it is an invalid one.

@@ -13,12 +13,11 @@ extension Submission {
         allowInfeasible: Bool,
         receive: (WireFunctionApplyReply) throws -> Void
     ) async throws {
-        let file = try await serviceDocuments(isPlan: isPlan)
-        guard file.stack == nil else {
+        guard case .separate(let functions) = try await serviceDocuments(isPlan: isPlan) else {
             throw SubmissionFailure.usage("\(source.name) describes a stack; use 'godwit service apply'")
         }
         let scope: AttachmentScope = isPlan ? .digests : .content
-        try await applyEach(of: file.services, attaching: scope, receive: receive) { agent, document in
+        try await applyEach(of: functions, attaching: scope, receive: receive) { agent, document in
             try await agent.call(
                 isPlan ? .functionPlan : .functionApply,
                 .with {

@@ -15,29 +15,16 @@ extension Submission {
         allowInfeasible: Bool,
         receive: (WireServiceApplyReply) throws -> Void
     ) async throws {
-        let file = try await serviceDocuments(isPlan: isPlan)
-        let services = file.services
-        let hasStackOptions = conversion.stackName != nil || prunes
-        if let stack = file.stack {
-            var reply: WireServiceApplyReply?
-            do { reply = try await apply(stack: stack, isPlan: isPlan, allowInfeasible: allowInfeasible) } catch {
-                guard Self.refusesStacks(error) else { throw error }
-                guard !services.isEmpty, !hasStackOptions else {
-                    throw RPCFailure(
-                        .conflict,
-                        "a stack needs godwitd \(productVersion) on every node; `godwit node list` shows their versions",
-                        reason: Reason(.upgradeNeeded)
-                    )
-                }
-                let note = "until all nodes are upgraded, the services form no stack, and are applied one by one"
-                report(.remarks([Remark(note: note)]))
-            }
-            if var reply {
-                try reply.parts.forEach(receive)
-                reply.parts = []
-                return try receive(reply)
-            }
-        } else if hasStackOptions {
+        let services: [WireDocument]
+        switch try await serviceDocuments(isPlan: isPlan) {
+        case .stack(let stack):
+            var reply = try await apply(stack: stack, isPlan: isPlan, allowInfeasible: allowInfeasible)
+            try reply.parts.forEach(receive)
+            reply.parts = []
+            return try receive(reply)
+        case .separate(let documents): services = documents
+        }
+        guard conversion.stackName == nil, !prunes else {
             throw SubmissionFailure.usage("--stack and --prune are for a stack, and \(source.name) describes none")
         }
         if !isPlan { try await requireAvailableNames(of: services.dropFirst()) }
@@ -68,23 +55,15 @@ extension Submission {
         }
     }
 
-    /// Whether the error says that a node is too old for stacks; such a leader knows neither of their main keys.
-    private static func refusesStacks(_ error: any Error) -> Bool {
-        if case SubmissionFailure.invalidDocument(_, let failure) = error {
-            return Set(failure.problems.map(\.path)).isSuperset(of: ["stack", "services"])
-        }
-        return (error as? any AgentFailure)?.rpcFailure.reason.code == .upgradeNeeded
-    }
-
     /// Fails if a service of another project, such as another Compose project, already has one of the names.
     ///
     /// Without this check, the file's first services would be applied and connect to the other project's service.
-    private func requireAvailableNames(of services: ArraySlice<ServiceDocument>) async throws {
+    private func requireAvailableNames(of services: ArraySlice<WireDocument>) async throws {
         var silent = self
         silent.builds.report = { _ in }
         for service in services {
             do {
-                _ = try await silent.perform(with: service.document, attaching: .digests) { agent, document in
+                _ = try await silent.perform(with: service, attaching: .digests) { agent, document in
                     try await agent.call(.servicePlan, .with { $0.document = document })
                 }
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .nameTaken {
@@ -99,23 +78,14 @@ extension Submission {
 
     /// Sends each service or function of the file in order, up to the first failure.
     func applyEach<Reply>(
-        of services: [ServiceDocument],
+        of services: [WireDocument],
         attaching extent: AttachmentScope,
         receive: (Reply) throws -> Void,
         send: (any AgentConnection, WireDocument) async throws -> Reply
     ) async throws {
         for service in try await withBuiltImages(services, scope: extent) {
             do {
-                do { try receive(await perform(with: service.document, attaching: extent, send)) } catch {
-                    guard let compatibleDocument = service.forOlderAgents, Self.refusesNewerKeys(error) else {
-                        throw error
-                    }
-                    let note =
-                        "until all nodes are upgraded, a service has no aliases and is restarted also after exit code 0, "
-                        + "secret files have mode 0400, and health checks send no headers"
-                    report(.remarks([Remark(note: note)]))
-                    try receive(await perform(with: compatibleDocument, attaching: extent, send))
-                }
+                try receive(await perform(with: service, attaching: extent, send))
             } catch let failure as any AgentFailure where failure.rpcFailure.reason.code == .infeasible {
                 throw SubmissionFailure.infeasible(failure.rpcFailure)
             }
@@ -124,17 +94,15 @@ extension Submission {
 
     /// Builds the images of all services, so that none is applied if a build fails.
     private func withBuiltImages(
-        _ services: [ServiceDocument],
+        _ services: [WireDocument],
         scope: AttachmentScope
-    ) async throws -> [ServiceDocument] {
+    ) async throws -> [WireDocument] {
         guard scope == .content else { return services }
-        let documents: [WireDocument]
-        do { documents = try await ImageBuilder(for: self).resolve(services.map(\.document), scope: scope) } catch let
-            failure as any AgentFailure
+        do { return try await ImageBuilder(for: self).resolve(services, scope: scope) } catch let failure
+            as any AgentFailure
         {
             throw failure.located(in: source)
         }
-        return zip(services, documents).map { $0.document == $1 ? $0 : ServiceDocument(document: $1) }
     }
 
     private func perform<Reply>(
@@ -148,14 +116,5 @@ extension Submission {
         return try await part.perform(attaching: extent) { attached in
             try await withConnection { try await send($0, attached) }
         }
-    }
-
-    private static func refusesNewerKeys(_ error: any Error) -> Bool {
-        if case SubmissionFailure.invalidDocument(_, let failure) = error {
-            return failure.problems.contains {
-                ForeignJob.newerServiceKeys.contains($0.path) || $0.path.hasSuffix(".mode")
-            }
-        }
-        return (error as? any AgentFailure)?.rpcFailure.reason.code == .upgradeNeeded
     }
 }

@@ -25,19 +25,14 @@ extension WireJobSummary {
         hasDeadline && desiredCpuSeconds > 0 ? consumedCpuSeconds - desiredCpuSeconds : nil
     }
 
-    /// The job's warnings.
-    ///
-    /// Agents up to 0.5.0 send only the output warning.
-    package var allWarnings: [String] { warnings.isEmpty && !outputWarning.isEmpty ? [outputWarning] : warnings }
-
     /// Its warnings in one text, the latest first; empty if it has none.
-    package var warningText: String { allWarnings.reversed().map { "Warning: \($0)" }.joined(separator: " ") }
+    package var warningText: String { warnings.reversed().map { "Warning: \($0)" }.joined(separator: " ") }
 
     /// How the state is highlighted.
     package var stateTone: Presentation.Tone {
         switch JobState(rawValue: state) {
         case .running where stateText == kind: .plain
-        case .running, .completed: halt.isEmpty && !nodeSuspect && allWarnings.isEmpty ? .good : .warning
+        case .running, .completed: halt.isEmpty && !nodeSuspect && warnings.isEmpty ? .good : .warning
         case .failed: .bad
         case .checkpointing, .migrating, .restoring, .starting, .stopping: .notice
         case .suspended, .queued: .warning
@@ -93,7 +88,7 @@ extension WireJobSummary {
     package var note: String {
         // The warning comes first, because a narrow table truncates the note.
         if ["running", "checkpointing", "completed"].contains(state) || hasCounts && !hasEnded,
-            let latest = allWarnings.last
+            let latest = warnings.last
         {
             return "Warning: \(latest)" + (hasCounts && !hasEnded ? " \(explanation)" : "")
         }

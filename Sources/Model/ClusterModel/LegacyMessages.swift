@@ -1,23 +1,7 @@
-/// Infers reason codes from messages, for releases up to 0.4.0, which stored and sent only text.
+/// Infers reason codes from messages that state formats before 10 have stored without one.
 ///
-/// No other code may match on the text of a message. State formats before 10 cannot store reason codes for waiting
-/// jobs, audit entries or blocked restores. Until the state is upgraded, their reason codes are inferred here, even if
-/// a newer agent wrote the message.
+/// No other code may match on the text of a message.
 package enum LegacyMessages {
-    /// The specific reason of a failed call, if it has one.
-    package static func reason(ofFailure message: String) -> Reason? {
-        let words = words(of: message)
-        if message.contains("The name '"), let holder = word(after: ["belongs", "to", "job"], in: words) {
-            return Reason(.nameTaken, job: JobID(rawValue: holder))
-        }
-        if message.contains("--allow-infeasible") || message.contains("' can never run here: ") {
-            return Reason(.infeasible)
-        }
-        if message.contains("Not every node runs a version") { return Reason(.upgradeNeeded) }
-        if message.contains("`notify."), message.contains("is not allowed here") { return Reason(.notifyForbidden) }
-        return message.contains("has expired: ") ? Reason(.certificateExpired) : nil
-    }
-
     /// The reason for a history entry, or the generic code for its kind if the message is not recognized.
     package static func reason(ofDecision kind: String, _ message: String) -> Reason {
         let nodes = nodes(in: message)
@@ -47,19 +31,6 @@ package enum LegacyMessages {
         return message.hasPrefix("ended by signal ") ? Reason(.signalled, numbers: ["signal": number]) : nil
     }
 
-    /// The reason of a problem that a 0.4.0 agent reports.
-    package static func reason(ofProblem message: String) -> Reason {
-        if message.contains("has expired: ") {
-            return Reason(.peerRefused, names: ["cause": Reason.Code.certificateExpired.rawValue])
-        }
-        if message.hasPrefix("The certificate of ") { return Reason(.ownCertificateExpiring) }
-        if message.hasPrefix("State cannot be written") { return Reason(.storageFailed) }
-        if message.hasPrefix("Node ") {
-            return Reason(message.contains(" is being drained, ") ? .drainBlocked : .peerRefused)
-        }
-        return Reason(message.hasPrefix("Job '") ? .jobProblem : .agentProblem)
-    }
-
     /// The reason `running` if a job's status message says only that the job runs, and otherwise nil.
     package static func reason(ofState message: String) -> Reason? { message == "Runs." ? Reason(.running) : nil }
 
@@ -74,11 +45,6 @@ package enum LegacyMessages {
             message.split(separator: " ").filter { !$0.contains(where: \.isNumber) && !$0.contains("iB") }
         }
         return outline(first) == outline(second)
-    }
-
-    /// The description of a resize, without the leading part that names the user.
-    package static func change(ofResize message: String) -> String {
-        message.firstRange(of: ": ").map { String(message[$0.upperBound...]) } ?? message
     }
 
     /// The words in a message that are likely to be node names, in order.
@@ -107,9 +73,5 @@ package enum LegacyMessages {
 
     private static func words(of message: String) -> [Substring] {
         message.split { !($0.isLetter || $0.isNumber || $0 == "-") }
-    }
-
-    private static func word(after phrase: [Substring], in words: [Substring]) -> String? {
-        words.firstRange(of: phrase).flatMap { words[$0.upperBound...].first }.map(String.init)
     }
 }

@@ -96,15 +96,15 @@ extension JobKey {
     /// The keys of ``ImageBuild``; a client replaces them, so no specification holds their values.
     package static let imageBuild: [JobKey] =
         [
-            JobKey("image.build", "a local folder, a git URL or `NAME@VERSION`").since(11)
+            JobKey("image.build", "a local folder, a git URL or `NAME@VERSION`")
                 .help("builds the image in the cluster from these files, unless an equal one has been built before")
         ] + buildOptions(under: "image") + [
-            JobKey("image.login", "a secret", default: "none").since(11).help("the credentials for the git server"),
-            JobKey("image.follow", "`true`, or how often to look", default: "`false`").since(11)
+            JobKey("image.login", "a secret", default: "none").help("the credentials for the git server"),
+            JobKey("image.follow", "`true`, or how often to look", default: "`false`")
                 .help("builds each new commit of the branch, and updates the service or function"),
         ]
         + ImageBuild.jobKeys.map {
-            JobKey("image.\($0)", "same format as `\($0)`", default: "that of a build job").since(11)
+            JobKey("image.\($0)", "same format as `\($0)`", default: "that of a build job")
                 .help("the `\($0)` of the build")
         }
 }

@@ -65,7 +65,7 @@ extension JobKey {
     ///
     /// The entry also records the state version that the key needs, and whether its value is hidden from other users.
     func extra(since version: Int, isPrivate: Bool = false, _ format: ValueFormat<String>) -> JobKey {
-        (isPrivate ? self.private() : self).since(version).custom { [name, path] parser, mapping in
+        (isPrivate ? self.private() : self).custom { [name, path] parser, mapping in
             guard let node = mapping[name], let text = format.read(&parser, node, path) else { return }
             parser.job.extraKeys[path] = ExtraKey(text, version: version, isPrivate: isPrivate)
         } write: { [path] job in

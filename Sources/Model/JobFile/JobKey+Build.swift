@@ -3,7 +3,7 @@ import JobModel
 extension JobKey {
     static let build: [JobKey] =
         [
-            JobKey("build", "the keys below", default: "none").since(11)
+            JobKey("build", "the keys below", default: "none")
                 .help("instead of `image` and `command`: builds an image, and stores it in `output.dataset`")
                 .custom(read: { $0.build($1) }, write: { $0.build?.document }),
             JobKey("build.from", "`NAME[@VERSION]` or `URL[#REF[:FOLDER]]`")
@@ -17,24 +17,23 @@ extension JobKey {
     /// Declares the keys of ``BuildOptions`` in a mapping.
     static func buildOptions(under parent: String) -> [JobKey] {
         [
-            JobKey("\(parent).folder", "a relative path", default: "all files").help("the build context").since(11),
+            JobKey("\(parent).folder", "a relative path", default: "all files").help("the build context"),
             JobKey("\(parent).file", "a path in the context", default: "found by its name")
-                .help("a Dockerfile, or a list of dependencies such as `requirements-gpu.txt`").since(11),
+                .help("a Dockerfile, or a list of dependencies such as `requirements-gpu.txt`"),
             JobKey("\(parent).target", "the name of a stage", default: "the last one")
-                .help("the stage of the Dockerfile to build").since(11),
+                .help("the stage of the Dockerfile to build"),
             JobKey("\(parent).args", "same format as `env`", default: "none").private()
-                .help("values for the Dockerfile's `ARG`; the image's history shows them").since(11),
+                .help("values for the Dockerfile's `ARG`; the image's history shows them"),
             JobKey("\(parent).base", "the name of an image in a registry", default: "that of the language")
-                .help("the base image if there is no Dockerfile").since(11),
+                .help("the base image if there is no Dockerfile"),
             JobKey("\(parent).test", "a list of texts", default: "none")
-                .help("a command that runs in the new image; the image is stored only if it succeeds").since(11),
+                .help("a command that runs in the new image; the image is stored only if it succeeds"),
             JobKey("\(parent).environmentOnly", "`true` or `false`", default: "`false`")
-                .help("without a Dockerfile: installs the dependencies, and leaves the code out of the image")
-                .since(11),
+                .help("without a Dockerfile: installs the dependencies, and leaves the code out of the image"),
             JobKey("\(parent).cuda", "`true` or `false`", default: "whether the job has GPUs")
-                .help("has conda choose the CUDA builds of packages").since(12),
+                .help("has conda choose the CUDA builds of packages"),
             JobKey("\(parent).gitVersion", "the output of `git describe --long`", default: "that of a local folder")
-                .help("for a Python package that takes its version from git").since(12),
+                .help("for a Python package that takes its version from git"),
         ]
     }
 }

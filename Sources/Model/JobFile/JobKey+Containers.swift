@@ -12,7 +12,7 @@ extension JobKey {
     private static let sharing: [JobKey] = [
         JobKey("sidecars[].beforeInit", "`true` or `false`", default: "`false`")
             .help("starts the sidecar before `init`, so that the init containers can use it"),
-        JobKey("sharedFolders", "a list of at most 64", default: "none").since(11)
+        JobKey("sharedFolders", "a list of at most 64", default: "none")
             .help("folders that start empty and end with the main container, like an emptyDir in Kubernetes")
             .field(\.sharedFolders, read: { $0.sharedFolders($1) }, write: { .list($0.map(\.document)) }),
         JobKey("sharedFolders[].name", "1 to 63 of `a-z`, `0-9` and `-`")
@@ -26,7 +26,7 @@ extension JobKey {
 
     private static func containerList(_ list: String, _ help: String) -> [JobKey] {
         let own: [JobKey] = [
-            JobKey(list, "a list of at most \(ExtraContainer.limit)", default: "none").since(11).help(help)
+            JobKey(list, "a list of at most \(ExtraContainer.limit)", default: "none").help(help)
                 .custom(read: { $0.extraContainers(list, in: $1) }, write: { $0.containersDocument(list) }),
             JobKey("\(list)[].name", "1 to 63 of `a-z`, `0-9` and `-`").help("unique in the job, and not `main`"),
             JobKey("\(list)[].image", "a short form of `image`", default: "the job's")

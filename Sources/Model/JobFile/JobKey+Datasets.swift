@@ -2,7 +2,7 @@ import JobModel
 
 extension JobKey {
     static let datasets: [JobKey] = [
-        JobKey("datasets", "a list of at most 64", default: "none").since(10)
+        JobKey("datasets", "a list of at most 64", default: "none")
             .help("datasets that the job sees as read-only folders")
             .field(
                 \.datasets,
@@ -12,7 +12,7 @@ extension JobKey {
         JobKey("datasets[].name", "`NAME` or `NAME@VERSION`")
             .help("without a version, the newest usable one when the job is submitted or its dependencies are met"),
         JobKey("datasets[].to", "absolute path in the container, not in a mount").help("the folder"),
-        JobKey("datasets[].copy", "`true` or `false`", default: "`false`").since(11)
+        JobKey("datasets[].copy", "`true` or `false`", default: "`false`")
             .help("gives the container a private writable copy, which its checkpoints include"),
         JobKey.check("checkDatasets") { $0.checkDatasets($1) },
     ]

@@ -2,7 +2,7 @@ import JobModel
 
 extension JobKey {
     static let delivery: [JobKey] = [
-        JobKey("delivery", "the keys below", default: "none").since(11)
+        JobKey("delivery", "the keys below", default: "none")
             .help(
                 "for a service or function: builds each new commit of a git branch into `image.dataset`, and rolls it "
                     + "out; `godwit` writes it for `image.follow`"

@@ -2,7 +2,7 @@ import JobModel
 
 extension JobKey {
     static let files: [JobKey] = [
-        JobKey("files", "a list of at most 4096", default: "none").since(9)
+        JobKey("files", "a list of at most 4096", default: "none")
             .help("input files and folders, placed in the container before it starts")
             .field(\.files.inputs, read: { $0.inputs($1) }, write: { $0.map { .list($0.map(\.document)) } }),
         JobKey("files[].from", "a path, an http, https or file URL, or `s3://BUCKET/KEY`").private()
@@ -21,11 +21,11 @@ extension JobKey {
         JobKey("files[].login", "a secret", default: "none").help(
             "a secret with `USER:PASSWORD` for a URL, or the credentials for S3 unless the bucket is public"
         ),
-        JobKey("files[].exclude", "a list of patterns, as in `.gitignore`", default: "none").since(11)
+        JobKey("files[].exclude", "a list of patterns, as in `.gitignore`", default: "none")
             .help("what the upload of a folder leaves out, such as `[.git, \"*.log\"]`"),
-        JobKey("files[].readOnly", "`true` or `false`", default: "`false`").since(11)
+        JobKey("files[].readOnly", "`true` or `false`", default: "`false`")
             .help("mounts an upload read-only, also inside a volume; it hides the image's files at `to`"),
-        JobKey("files[].intoVolume", "`true` or `false`", default: "`false`").since(11)
+        JobKey("files[].intoVolume", "`true` or `false`", default: "`false`")
             .help("adds the new and changed files of an uploaded folder to the volume that is mounted at `to`"),
         JobKey("files[].unpack", "`true` or `false`", default: "`false`")
             .help("unpacks a tar or zip into the folder `to`"),
@@ -36,25 +36,25 @@ extension JobKey {
                 "replaces `${NAME}` with the job's environment variable, and `$${` with `${`, in files of at "
                     + "most 64 KiB"
             ),
-        JobKey("envFile", "a path on the submitting machine, or a list", default: "none").since(9)
+        JobKey("envFile", "a path on the submitting machine, or a list", default: "none")
             .help("files with one `NAME=value` per line, in Docker's format; `env` overrides them")
             .field(\.files.environmentFiles, read: { $0.environmentFiles($1) }, write: { $0.map(DocumentNode.texts) }),
-        JobKey("expandCommand", "`true` or `false`", default: "`false`").since(10)
+        JobKey("expandCommand", "`true` or `false`", default: "`false`")
             .help(
                 "expands `${NAME}` in `command` and `arguments` from `env` when the job starts, so that other "
                     + "users do not see the value"
             )
             .optionalField(\.files.expandsCommand, .trueOrNil),
-        JobKey("secrets", "a list of names, or of the keys below", default: "none").since(9)
+        JobKey("secrets", "a list of names, or of the keys below", default: "none")
             .help("secrets that you stored with `godwit secret set`")
             .field(\.files.secrets, read: { $0.secrets($1) }, write: { $0.map { .list($0.map(\.document)) } }),
         JobKey("secrets[].name", "a secret").help("the secret's name"),
         JobKey("secrets[].env", "a name", default: "none").help("the environment variable that receives it"),
         JobKey("secrets[].to", "absolute path in the container", default: "`/run/secrets/NAME` without `env`")
             .help("the file that receives it"),
-        JobKey("secrets[].mode", "octal, at most `0777`", default: "`0400`").since(11)
+        JobKey("secrets[].mode", "octal, at most `0777`", default: "`0400`")
             .help("the file's permissions; with `0444`, a program can read it after it has changed its user"),
-        JobKey("output", "a folder, or the keys below", default: "none").since(9)
+        JobKey("output", "a folder, or the keys below", default: "none")
             .help(
                 "stores the job's output as `stdout` and `stderr` when it ends; each task or run gets a "
                     + "numbered folder"
@@ -70,9 +70,9 @@ extension JobKey {
         JobKey("output.to", "a folder on the node, or `s3://BUCKET/PREFIX`").help(
             "the destination; an earlier result is moved aside"
         ),
-        JobKey("output.dataset", "the name of a dataset").since(10)
+        JobKey("output.dataset", "the name of a dataset")
             .help("instead of `to`: the output becomes a new version of it; a missing dataset is created"),
-        JobKey("output.always", "`true` or `false`", default: "`false`").since(11)
+        JobKey("output.always", "`true` or `false`", default: "`false`")
             .help("with `dataset`: the version is written also when the program fails or is stopped"),
         JobKey("output.paths", "a list of paths, or of the keys below", default: "none")
             .help(
@@ -86,18 +86,18 @@ extension JobKey {
             ),
         JobKey("output.paths[].optional", "`true` or `false`", default: "`false`")
             .help("the job may complete without it"),
-        JobKey("output.paths[].required", "`true` or `false`", default: "`true`").since(10)
+        JobKey("output.paths[].required", "`true` or `false`", default: "`true`")
             .help("the opposite of `optional`"),
-        JobKey("output.prefix", "absolute path in the container", default: "none").since(11)
+        JobKey("output.prefix", "absolute path in the container", default: "none")
             .help("a folder that holds all `paths`; they are then stored under their paths relative to it"),
         JobKey("output.login", "a secret").help("a secret with the credentials for S3"),
-        JobKey("pull", "`newer`, `always` or `missing`", default: "`newer`").since(9)
+        JobKey("pull", "`newer`, `always` or `missing`", default: "`newer`")
             .help(
                 "the pull policy: `newer` checks the registry at the first start, and uses the node's copy if "
                     + "it is unreachable; `always` fails in that case; `missing` pulls only if the node has no copy"
             )
             .field(\.files.pull, read: { $0.pullPolicy($1) }, write: { $0.map { .text($0.rawValue) } }),
-        JobKey("registryLogin", "a secret", default: "the node's login").since(9)
+        JobKey("registryLogin", "a secret", default: "the node's login")
             .help("a secret with `USER:PASSWORD` for the image's registry")
             .optionalField(\.files.registryLogin, .text { $0.secretName($1, $2) }),
         JobKey("stdin", "absolute path in the container, or one of the keys below", default: "no input")

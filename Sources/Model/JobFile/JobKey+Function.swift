@@ -4,7 +4,7 @@ extension JobKey {
     static let function: [JobKey] = calls + trigger + catalogue + places
 
     private static let calls: [JobKey] = [
-        JobKey("function", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job").since(10)
+        JobKey("function", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job")
             .help("the function's name, instead of `name`")
             .custom(read: { $0.function($1) }, write: { $0.function == nil ? nil : .text($0.name) }),
         JobKey("atOnce", "1 to 1000", default: "20").help("the most calls that run at once")
@@ -37,9 +37,9 @@ extension JobKey {
         JobKey("trigger.folder", "a folder on the nodes").help("watches this folder and its subfolders"),
         JobKey("trigger.s3", "`s3://BUCKET/PREFIX`").help("the objects below the prefix"),
         JobKey("trigger.dicom", "an http or https URL").help("the finished studies of this Orthanc server"),
-        JobKey("trigger.dicomweb", "an http or https URL").since(11)
+        JobKey("trigger.dicomweb", "an http or https URL")
             .help("the studies of this DICOMweb service; a query may select by `StudyDate` and `ModalitiesInStudy`"),
-        JobKey("trigger.queue", "`amqp://HOST/QUEUE`, `amqps://HOST/VHOST/QUEUE`, or an SQS queue's URL").since(11)
+        JobKey("trigger.queue", "`amqp://HOST/QUEUE`, `amqps://HOST/VHOST/QUEUE`, or an SQS queue's URL")
             .help("the messages of this queue, of at most 64 KiB each"),
         JobKey("trigger.login", "a secret", default: "none")
             .help("a secret with the credentials for S3 or SQS, or with `USER:PASSWORD` for DICOM or AMQP"),
@@ -94,7 +94,7 @@ extension JobKey {
         read: @escaping @Sendable (inout Parser, DocumentNode) -> Void,
         write: @escaping @Sendable (JobSpecification) -> DocumentNode?
     ) -> JobKey {
-        since(10).custom(
+        custom(
             read: { [name, path] parser, mapping in
                 guard let node = mapping[name] else { return }
                 guard parser.job.function == nil else { return read(&parser, node) }

@@ -13,7 +13,7 @@ extension JobKey {
             .help("the delay before the first retry; doubles each time"),
         JobKey("retries.maximumBackoff", "duration, `backoff` to `1d`", default: "`5m`, or `backoff` if longer")
             .help("the maximum delay"),
-        JobKey("retries.finalExitCodes", "a list of 1 to 255", default: "none").since(9)
+        JobKey("retries.finalExitCodes", "a list of 1 to 255", default: "none")
             .help("exit codes that are not retried"),
         JobKey("checkpoint.interval", "duration, at least `1s`", default: "adaptive")
             .help(
@@ -30,14 +30,14 @@ extension JobKey {
                     + "checkpoint, restart from the beginning, or fail"
             )
             .field(\.checkpoint.recovery, .choice, writtenIf: \.hasCheckpointRules),
-        JobKey("checkpoint.keepFiles", "`true` or `false`", default: "automatic").since(11)
+        JobKey("checkpoint.keepFiles", "`true` or `false`", default: "automatic")
             .help(
                 "whether a start from the beginning keeps what the earlier run wrote to mounts and volumes, for a "
                     + "program that resumes from those files. By default they are kept only for the `retries` and the "
                     + "`recovery: restart` that you ask for"
             )
             .optionalField(\.keepsFiles, .flag),
-        JobKey("checkpoint.onConflict", "`restart`, `continue` or `wait`", default: "the job fails").since(11)
+        JobKey("checkpoint.onConflict", "`restart`, `continue` or `wait`", default: "the job fails")
             .help(
                 "what happens when files in mounts or volumes cannot be put back after a crash: restart from the "
                     + "beginning or continue, both on the files as they are, or wait for you. `continue` accepts every "
@@ -50,7 +50,7 @@ extension JobKey {
                     + "container need no setting"
             )
             .field(\.checkpoint.tcpEstablished, .flag, writtenIf: { $0.service != nil }),
-        JobKey("checkpoint.portable", "`true` or `false`", default: "`false`").since(10)
+        JobKey("checkpoint.portable", "`true` or `false`", default: "`false`")
             .help(
                 "whether the job can be checkpointed and restored on nodes without root too. It then runs without a "
                     + "seccomp filter, as root of its own user namespace, and its TCP connections do not survive a restore"
@@ -69,7 +69,7 @@ extension JobKey {
         )
         .help("whether one replica must be at another site; with `false`, all stay at the job's site")
         .field(\.checkpoint.otherSite, read: { $0.otherSite($1) }, write: { $0.map(DocumentNode.flag) }),
-        JobKey("checkpoint.spaceLimit", "disk size, at least `1MiB`", default: "none").since(6)
+        JobKey("checkpoint.spaceLimit", "disk size, at least `1MiB`", default: "none")
             .help(
                 "the disk space for the job's checkpoints on each node; the oldest are deleted first, but the "
                     + "newest good one is always kept"
@@ -86,7 +86,7 @@ extension JobKey {
     ]
 
     static let flow: [JobKey] = [
-        JobKey("array", "a number up to 100000, indices, or the keys below", default: "none").since(9)
+        JobKey("array", "a number up to 100000, indices, or the keys below", default: "none")
             .help("runs the job as tasks `NAME[0]`, `NAME[1]`, ...; each finds its index in `GODWIT_TASK_INDEX`")
             .custom { parser, root in
                 guard let node = root["array"] else { return }
@@ -98,9 +98,9 @@ extension JobKey {
         JobKey("array.atOnce", "1 to 100000", default: "as many as fit").help(
             "the maximum number of tasks that run at once"
         ),
-        JobKey("array.reuse", "`true` or `false`", default: "`false`").since(10)
+        JobKey("array.reuse", "`true` or `false`", default: "`false`")
             .help("runs tasks one after another in reused containers; a task sees the files of earlier tasks"),
-        JobKey("schedule", "the value of `when`, or the keys below", default: "none").since(9)
+        JobKey("schedule", "the value of `when`, or the keys below", default: "none")
             .help("runs the job repeatedly, as `NAME[1]`, `NAME[2]` and so on")
             .field(\.schedule, read: { $0.schedule($1) }, write: { $0?.document }),
         JobKey("schedule.when", "a cron line, or ISO 8601 `R[count]/[start]/period`")
@@ -113,14 +113,14 @@ extension JobKey {
             .help("how late a run may be before it counts as missed"),
         JobKey("schedule.overlap", "`skip`, `wait`, `allow` or `replace`", default: "`skip`")
             .help("what a run does if the previous one has not ended; `replace` cancels the previous one"),
-        JobKey("after", "a list of at most 1000 jobs, each a name or the keys below", default: "none").since(9)
+        JobKey("after", "a list of at most 1000 jobs, each a name or the keys below", default: "none")
             .help("dependencies: jobs that must end before this one starts")
             .field(\.after, read: { $0.dependencies($1) }, write: { $0.map { .list($0.map(\.document)) } }),
         JobKey("after[].job", "a name, number or ID; `\"NAME[17]\"` for a task")
             .help("an existing job, array, task, workflow or service"),
         JobKey("after[].on", "`success`, `failure`, `end`, `start` or `ready`", default: "`success`")
             .help("the required outcome; cancellation counts as failure, and `ready` waits until a service is ready"),
-        JobKey("ifNever", "`cancel` or `wait`", default: "`cancel`").since(9)
+        JobKey("ifNever", "`cancel` or `wait`", default: "`cancel`")
             .help("what the job does when a dependency ends with another outcome; `wait` waits for it to be restarted")
             .field(\.ifNever, read: { $0.unmetDependencyPolicy($1) }, write: { $0.map { .text($0.rawValue) } }),
         JobKey.check("checkAddress") { $0.checkAddress($1) },
@@ -129,7 +129,7 @@ extension JobKey {
     ]
 
     static let notify: [JobKey] = [
-        JobKey.mapping("notify").since(9).field(\.notify, read: { $0.notify($1) }, write: { $0?.document }),
+        JobKey.mapping("notify").field(\.notify, read: { $0.notify($1) }, write: { $0?.document }),
         JobKey("notify.url", "an http or https URL", default: "none").private()
             .help("a webhook, which receives a POST with JSON about the job"),
         JobKey("notify.mail", "one address", default: "none").help("the recipient of a mail about the job"),

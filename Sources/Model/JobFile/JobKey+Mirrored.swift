@@ -3,7 +3,7 @@ import JobModel
 extension JobKey {
     static let mirrored: [JobKey] = [
         JobKey(JobSpecification.batchScriptKey, "a path, a URL, or a text that begins with `#!`", default: "none")
-            .since(10).private()
+            .private()
             .help(
                 "the script that the agent on your login node submits to Slurm, instead of an `image`; it gets "
                     + "`arguments` and `env`"

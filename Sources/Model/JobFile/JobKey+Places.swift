@@ -10,7 +10,7 @@ extension JobKey {
                     read: { parser, node, path in .some(parser.places(node, path)) },
                     write: { places in places.map { DocumentNode.texts($0.map(\.rawValue)) } }
                 )
-            ).since(11),
+            ),
         JobKey("lambdaTimeLimit", "duration, `1s` to `14min`", default: "`14min`")
             .help("how long a call may run in Lambda, if `timeLimit` is not shorter")
             .setting(
@@ -21,7 +21,7 @@ extension JobKey {
                     },
                     write: { limit in limit.map { DocumentNode.duration($0) } }
                 )
-            ).since(11),
+            ),
         JobKey.check("checkPlaces") { $0.checkPlaces($1) },
     ]
 }

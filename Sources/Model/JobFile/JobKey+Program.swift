@@ -34,11 +34,11 @@ extension JobKey {
                 "a registry image, as Docker or skopeo name it; short form: `python:3.12-slim` or "
                     + "`docker://alpine:3.20`"
             ),
-        JobKey("image.dataset", "`NAME` or `NAME@VERSION`").since(11)
+        JobKey("image.dataset", "`NAME` or `NAME@VERSION`")
             .help("an image that is stored in the cluster, as a dataset; short form: `dataset://NAME`"),
         JobKey("image.reference", "a tag or manifest", default: "the only one")
             .help("which image to use when an OCI layout holds several"),
-        JobKey("image.sha256", "64 hexadecimal digits", default: "none").since(9)
+        JobKey("image.sha256", "64 hexadecimal digits", default: "none")
             .help("marks an archive that was uploaded from the submitting machine; `godwit` fills it in"),
     ]
 
@@ -46,7 +46,7 @@ extension JobKey {
         JobKey("command", "a list of texts", default: "the image's")
             .help("program and arguments; write `[sh, -c, \"...\"]` for a shell")
             .field(\.command, read: { $0.command($1) ?? [] }, write: { .texts($0) }),
-        JobKey("arguments", "a list of texts", default: "the image's command").since(7)
+        JobKey("arguments", "a list of texts", default: "the image's command")
             .help("arguments for the image's entry point, or for `command` if that is set, like `args` in Kubernetes")
             .field(\.arguments, read: { $0.arguments($1) }, write: { .texts($0) }),
         JobKey("env", "names without `=`, and values", default: "none").private()
@@ -75,48 +75,48 @@ extension JobKey {
         JobKey("annotation", "a text", default: "none")
             .help("kept with the job for the program that submitted it; everybody who sees the job can read it")
             .extra(since: 10, .text { $0.reader.text($1, path: $2) }),
-        JobKey("hostname", "1 to 63 letters, digits, `-`, `_` and `.`", default: "the job's name").since(9)
+        JobKey("hostname", "1 to 63 letters, digits, `-`, `_` and `.`", default: "the job's name")
             .help("the container's host name, by default the node's with `hostNetwork`; it is not registered in DNS")
             .optionalField(\.container.hostname, .text { $0.hostname($1, $2) }),
-        JobKey("attended", "`true` or `false`", default: "`false`").since(9)
+        JobKey("attended", "`true` or `false`", default: "`false`")
             .help(
                 "makes the job interactive, as `godwit run -it IMAGE` does: the program starts when a client "
                     + "attaches, and the job fails if none does within a minute"
             )
             .optionalField(\.container.isAttended, .trueOrNil),
-        JobKey("capabilities.add", "a list such as `[IPC_LOCK]`", default: "none").since(9)
+        JobKey("capabilities.add", "a list such as `[IPC_LOCK]`", default: "none")
             .help(
                 "Linux capabilities to add, if the node's `limits.capabilities` allows them"
             )
             .optionalField(\.container.addedCapabilities, .capabilities(allowsAll: false)),
-        JobKey("capabilities.drop", "a list, or `ALL`", default: "none").since(9)
+        JobKey("capabilities.drop", "a list, or `ALL`", default: "none")
             .help("default capabilities to drop, unless they are also added")
             .optionalField(\.container.droppedCapabilities, .capabilities(allowsAll: true)),
-        JobKey("stop.signal", "a name such as `INT`, or 1 to 64", default: "the image's, or `TERM`").since(9)
+        JobKey("stop.signal", "a name such as `INT`, or 1 to 64", default: "the image's, or `TERM`")
             .help("the signal that stops the program on cancellation, on a drain, or when the next run replaces it")
             .optionalField(\.container.stopSignal, .signal),
-        JobKey("stop.grace", "duration, at most `1h`", default: "`10s`").since(9)
+        JobKey("stop.grace", "duration, at most `1h`", default: "`10s`")
             .help(
                 "the grace period before SIGKILL, unless `job cancel --grace` overrides it; at most `10s` when "
                     + "a reservation begins"
             )
             .optionalField(\.container.stopGrace, .duration(ContainerSetup.gracePeriodRange)),
-        JobKey("stop.allProcesses", "`true` or `false`", default: "`false`").since(10)
+        JobKey("stop.allProcesses", "`true` or `false`", default: "`false`")
             .help("signals every process, and waits out the grace period even after the main program has exited")
             .optionalField(\.container.stopsAllProcesses, .trueOrNil),
-        JobKey("stop.atTimeLimit", "`true` or `false`", default: "`false`").since(10)
+        JobKey("stop.atTimeLimit", "`true` or `false`", default: "`false`")
             .help(
                 "at the time limit, sends the stop signal and kills after the grace period (at most `5min`); "
                     + "the job fails regardless of its exit code"
             )
             .optionalField(\.container.stopsAtTimeLimit, .trueOrNil),
-        JobKey("failOnOOM", "`true` or `false`", default: "`true`, but `false` for services and workspaces").since(11)
+        JobKey("failOnOOM", "`true` or `false`", default: "`true`, but `false` for services and workspaces")
             .help(
                 "stops the job and fails it as out of memory if the kernel kills any of its processes; with `false`, "
                     + "only the program's exit code counts"
             )
             .optionalField(\.givenFailOnOOM, .flag),
-        JobKey("logFile", "absolute path", default: "none").since(10)
+        JobKey("logFile", "absolute path", default: "none")
             .help(
                 "the file to which the program writes its own output; failure messages name it, with "
                     + "`$GODWIT_TASK_INDEX` filled in"

@@ -4,7 +4,7 @@ extension JobKey {
     static let service: [JobKey] = identity + checks + routes + updates
 
     private static let identity: [JobKey] = [
-        JobKey("service", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job").since(10)
+        JobKey("service", "1 to 63 of `a-z`, `0-9` and `-`", default: "none: the file is a job")
             .help(
                 "the service's name, instead of `name`; inside the cluster `NAME.godwit` reaches its ready instances. "
                     + "With `function`, it names your service that each file is posted to"
@@ -18,10 +18,10 @@ extension JobKey {
             .optionalSetting(\.port, .integer(Parser.portRange)),
         JobKey("aliases", "at most 16 names of `a-z`, `0-9`, `-` and `_`", default: "none")
             .help("further short names of the service in DNS; the name of a job or service takes precedence")
-            .optionalSetting(\.aliases, .aliases).since(11),
+            .optionalSetting(\.aliases, .aliases),
         JobKey("portAliases", "a list of at most 16, with the keys below", default: "none")
             .help("ports of the stable address that lead to other ports of the instances, for TCP and UDP")
-            .optionalSetting(\.portAliases, .portAliases).since(11),
+            .optionalSetting(\.portAliases, .portAliases),
         JobKey("portAliases[].port", "1 to 65535").help("the port that clients connect to"),
         JobKey("portAliases[].to", "1 to 65535").help("the port that the program listens on"),
         JobKey("instances", "0 to 1000, `everyNode`, or the keys below", default: "1")
@@ -35,8 +35,7 @@ extension JobKey {
             .optionalSetting(
                 \.restartsOnlyOnFailure,
                 ValueFormat<Bool>(read: { $0.restartsOnlyOnFailure($1, $2) }, write: { _ in .plain("onFailure") })
-            )
-            .since(11),
+            ),
         JobKey("sleep.after", "duration, `1s` to `365d`", default: "`5m`")
             .help("with a minimum of 0, the idle time after which the last instance is checkpointed and stopped")
             .setting(\.sleep.after, .duration(.seconds(1) ... .seconds(365 * 86400))),
@@ -65,8 +64,9 @@ extension JobKey {
                 .help("the \(name == "health" ? "readiness" : name) check: \(helpText)")
                 .optionalSetting(field, ValueFormat(read: { $0.healthCheck($1, $2) }, write: { $0.document })),
             JobKey("\(name).http", "a path: `/healthz`").help("passes if a GET returns a status from 200 to 399"),
-            JobKey("\(name).headers", "at most 16 names with values", default: "`Host` is the first route's host")
-                .since(11).help("headers of that GET; they are not secret"),
+            JobKey("\(name).headers", "at most 16 names with values", default: "`Host` is the first route's host").help(
+                "headers of that GET; they are not secret"
+            ),
             JobKey("\(name).tcp", "`true`").help("passes if the port accepts a connection"),
             JobKey("\(name).command", "a list of texts").help("runs in the container, and passes with exit code 0"),
             JobKey("\(name).port", "1 to 65535", default: "`port`").help("the port to check"),
@@ -93,25 +93,25 @@ extension JobKey {
         ),
         JobKey("route[].proxyProtocol", "`true` or `false`", default: "`false`")
             .help("with `tcp`, sends the client's address in the PROXY protocol"),
-        JobKey("route[].port", "1 to 65535", default: "`port`").since(11)
+        JobKey("route[].port", "1 to 65535", default: "`port`")
             .help("the port of the instances that this route leads to"),
-        JobKey("route[].allow", "at most 64 IP addresses or networks: `10.0.0.0/8`", default: "all clients").since(11)
+        JobKey("route[].allow", "at most 64 IP addresses or networks: `10.0.0.0/8`", default: "all clients")
             .help("only clients with these addresses may use the route"),
-        JobKey("route[].login", "the keys below", default: "none").since(11)
+        JobKey("route[].login", "the keys below", default: "none")
             .help("only you and these people may use the route, after signing in to the cluster; needs `tls`"),
-        JobKey("route[].login.users", "at most 64 names").since(11)
+        JobKey("route[].login.users", "at most 64 names")
             .help("the users who are admitted"),
-        JobKey("route[].login.accounts", "at most 64 names").since(11)
+        JobKey("route[].login.accounts", "at most 64 names")
             .help("the accounts whose members are admitted"),
-        JobKey("route[].redirect", "`true` or `false`", default: "`true` with `tls`").since(11)
+        JobKey("route[].redirect", "`true` or `false`", default: "`true` with `tls`")
             .help("redirects plain HTTP to HTTPS, as `login` always does"),
-        JobKey("route[].sticky", "`true` or `false`", default: "`false`").since(11)
+        JobKey("route[].sticky", "`true` or `false`", default: "`false`")
             .help("sticky sessions: a cookie keeps each client on one instance"),
-        JobKey("route[].http2", "`true` or `false`", default: "`false`").since(11)
+        JobKey("route[].http2", "`true` or `false`", default: "`false`")
             .help("the proxy speaks HTTP/2 without TLS to the instances, as gRPC requires"),
-        JobKey("route[].stripPrefix", "`true` or `false`", default: "`false`").since(11)
+        JobKey("route[].stripPrefix", "`true` or `false`", default: "`false`")
             .help("removes `path` from each request, and sends it as `X-Forwarded-Prefix`"),
-        JobKey("route[].timeout", "duration, `1s` to `1d`", default: "`5m`; `1d` with `tcp`").since(11)
+        JobKey("route[].timeout", "duration, `1s` to `1d`", default: "`5m`; `1d` with `tcp`")
             .help("how long an instance, or a TCP connection, may be silent"),
     ]
 
@@ -151,7 +151,7 @@ extension JobKey {
         _ field: any WritableKeyPath<ServiceSettings, Value> & Sendable,
         _ format: ValueFormat<Value>
     ) -> JobKey {
-        since(10).custom { [name, path] parser, mapping in
+        custom { [name, path] parser, mapping in
             guard let node = mapping[name], parser.requireService(node, path),
                 let value = format.read(&parser, node, path)
             else { return }

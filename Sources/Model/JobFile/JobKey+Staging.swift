@@ -8,7 +8,7 @@ extension JobKey {
         JobKey("stderr", "absolute path in the container", default: "the job's log")
             .help("the same for standard error; it may be the same file")
             .extra(since: 10, .text { $0.outputStream($1, $2) }),
-        JobKey("stageOut", "a list of at most 4096", default: "none").since(10)
+        JobKey("stageOut", "a list of at most 4096", default: "none")
             .help("instead of `output`: copies files and folders, each to its own destination, when the job ends")
             .field(
                 \.files.stageOut,
@@ -21,7 +21,7 @@ extension JobKey {
             .help("the destination of the file or folder; existing files are moved aside, except at a URL"),
         JobKey("stageOut[].prefix", "the beginning of `from`", default: "none")
             .help("makes `to` a folder, in which each match is stored under the rest of its path"),
-        JobKey("stageOut[].optional", "`true` or `false`", default: "`false`").since(12)
+        JobKey("stageOut[].optional", "`true` or `false`", default: "`false`")
             .help("the job may complete without it"),
         JobKey("stageOut[].login", "a secret", default: "none").help("as in `files`"),
         JobKey.check("checkStageOut") { $0.checkStageOut($1) },

@@ -2,7 +2,7 @@ import JobModel
 
 extension JobKey {
     static let steps: [JobKey] = [
-        JobKey("steps", "a list of at most \(JobStep.limit)", default: "none").since(11)
+        JobKey("steps", "a list of at most \(JobStep.limit)", default: "none")
             .help(
                 "instead of `image` and `command`: programs that run in sequence, each in a new container; "
                     + "they share the paths of `files` and `stageOut`"

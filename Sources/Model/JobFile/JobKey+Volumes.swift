@@ -2,7 +2,7 @@ import JobModel
 
 extension JobKey {
     static let volumes: [JobKey] = [
-        JobKey("volumes", "a list of at most 64", default: "none").since(10)
+        JobKey("volumes", "a list of at most 64", default: "none")
             .help("your volumes from `godwit volume list`; the job runs only on nodes that have their storage")
             .custom { parser, root in
                 guard let node = root["volumes"] else { return }
@@ -15,15 +15,15 @@ extension JobKey {
         JobKey("volumes[].name", "the name of a volume").help("the volume to mount"),
         JobKey("volumes[].to", "absolute path in the container, not in one of `mounts`").help("the mount point"),
         JobKey("volumes[].readOnly", "`true` or `false`", default: "`false`").help("whether the mount is read-only"),
-        JobKey("volumes[].fromImage", "`true` or `false`", default: "`false`").since(11)
+        JobKey("volumes[].fromImage", "`true` or `false`", default: "`false`")
             .help("whether an empty volume first gets the files that the image has at `to`, as in Docker"),
-        JobKey("volumes[].shared", "`true` or `false`", default: "`false`").since(11)
+        JobKey("volumes[].shared", "`true` or `false`", default: "`false`")
             .help("whether a service with one instance allows further writers, such as jobs or its next version"),
-        JobKey("volumes[].perInstance", "`true` or `false`", default: "`false`").since(11)
+        JobKey("volumes[].perInstance", "`true` or `false`", default: "`false`")
             .help("gives instance N of a service the volume `SERVICE-NAME-N`, which is created if it is missing"),
-        JobKey("volumes[].size", "memory, at least `1MiB`", default: "`1GiB`").since(11)
+        JobKey("volumes[].size", "memory, at least `1MiB`", default: "`1GiB`")
             .help("with `volumes.perInstance`: the quota of a new volume"),
-        JobKey("volumes[].storage", "the name of a storage", default: "the only one").since(11)
+        JobKey("volumes[].storage", "the name of a storage", default: "the only one")
             .help("with `volumes.perInstance`: the storage of a new volume"),
     ]
 }

@@ -1,4 +1,4 @@
-/// The declaration of a job file key: its help text, the state version that it needs, and how it is read and written.
+/// The declaration of a job file key: its help text, and how it is read and written.
 ///
 /// The parser, the written document, `godwit help job-file`, the manual page and `agents/docs/reference/job-file.md`
 /// are derived from the declarations; <doc:JobFile> says how to add one.
@@ -92,7 +92,6 @@ package struct JobKey: Sendable {
     package private(set) var helpText = ""
     /// Whether its value, or a part of it, is encrypted and hidden from other users.
     package private(set) var isPrivate = false
-    private var declaredVersion = 1
     /// How the key is read and written; nil if its parent key's binding covers it.
     var binding: Binding?
 
@@ -107,21 +106,12 @@ package struct JobKey: Sendable {
 
     func help(_ helpText: String) -> JobKey { with { $0.helpText = helpText } }
 
-    /// Sets the version of the cluster's state format that introduced this key and its child keys.
-    func since(_ version: Int) -> JobKey { with { $0.declaredVersion = version } }
-
     func `private`() -> JobKey { with { $0.isPrivate = true } }
 
     func with(_ change: (inout JobKey) -> Void) -> JobKey {
         var key = self
         change(&key)
         return key
-    }
-
-    /// The state version that a job with this key needs.
-    package var version: Int {
-        let above = Self.declarations.filter { path.hasPrefix($0.path + ".") || path.hasPrefix($0.path + "[") }
-        return above.reduce(declaredVersion) { max($0, $1.declaredVersion) }
     }
 
     /// The syntax of each kind of value, for the help.

@@ -29,18 +29,6 @@ extension JobSpecification {
     /// Agents that support only an older version would ignore one of the job's keys.
     package var requiredVersion: Int { extraKeys.values.reduce(versionOfFields) { max($0, $1.version) } }
 
-    /// The lowest state version at which all agents run this job in the same way; at least ``requiredVersion``.
-    package var safeVersion: Int {
-        // Version 10 accepted these patterns, but missed some of their files.
-        if files.stageOut?.contains(where: { $0.patterns != [$0.path] }) == true { return max(11, requiredVersion) }
-        if image.isSIF { return max(10, requiredVersion) }
-        // Version 9 accepted a wildcard pattern among the output paths, but took it literally and so stored no files.
-        if let output = files.output, output.requiredPaths != nil || output.paths.contains(where: JobOutput.isPattern) {
-            return max(10, requiredVersion)
-        }
-        return max(checkpoint.spaceLimit == nil ? 1 : 6, requiredVersion)
-    }
-
     /// The state version that the job's fields require, not counting extra keys.
     ///
     /// Replicas of all releases must compute the same value. `JobKeyTests` checks it against the key declarations.

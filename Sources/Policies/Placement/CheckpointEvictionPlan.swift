@@ -25,7 +25,7 @@ package struct CheckpointEvictionPlan: Sendable {
         bound: ByteCount,
         now: Timestamp
     ) -> [Command] {
-        guard state.has(.checkpointRelease), Double(used.rawValue) > highWatermark * Double(bound.rawValue) else {
+        guard Double(used.rawValue) > highWatermark * Double(bound.rawValue) else {
             return []
         }
         let surplus = state.jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal }.flatMap { job in

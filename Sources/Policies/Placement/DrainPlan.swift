@@ -29,7 +29,7 @@ package struct DrainPlan: Sendable {
             for job in jobs where freeSlots > 0 && job.canEvictWithCheckpoint(at: now) {
                 let views = nodes ?? NodeView.all(of: state, suspects: suspects, now: now)
                 nodes = views
-                if state.has(.migrations), migration.migratesLive(job, among: views, now: now) { continue }
+                if migration.migratesLive(job, among: views, now: now) { continue }
                 let candidate = PlacementCandidate(job, now: now).migratingFrom(record)
                 guard Self.canResume(candidate, from: record.site, among: views) else { continue }
                 commands.append(.migration(.evictWithCheckpoint(job: job.id, time: now)))

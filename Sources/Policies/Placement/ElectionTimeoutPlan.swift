@@ -31,7 +31,6 @@ package struct ElectionTimeoutPlan: Sendable {
         at moment: ContinuousClock.Instant,
         now: Timestamp
     ) -> Command? {
-        guard state.has(.adaptiveElectionTimeout) else { return nil }
         let maxRoundTrip = roundTrips.compactMap(\.self).max() ?? .zero
         let currentTimeout = max(defaultTimeout, state.sites.electionTimeout.wanted)
         let steps = Int((maxRoundTrip * 5 / .milliseconds(50)).rounded(.up))

@@ -155,7 +155,6 @@ package struct MigrationPlan: Sendable {
     ///
     /// Suspect (unresponsive) nodes are neither sources nor destinations.
     package func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
-        guard state.has(.migrations) else { return [] }
         let draining = state.nodes.filter { $0.isDraining && $0.state == .active && !suspects.contains($0.node) }
         var jobs = Array(state.jobs(in: .migrating))
         for node in draining.map(\.node) {

@@ -23,9 +23,8 @@ package struct ReplicaPlan: Sendable {
     package init(_ voterPlan: VoterPlan = VoterPlan()) { self.voterPlan = voterPlan }
 
     /// Whether a joining node becomes a learner at once; `groupSize` counts the other members of the Raft group.
-    package func joinsWithLog(_ record: NodeRecord, groupSize: Int, in state: ClusterState) -> Bool {
-        guard state.has(.workerViews) else { return true }
-        return record.mayHoldLog && groupSize < Self.mostVoters + voterPlan.standbys
+    package func joinsWithLog(_ record: NodeRecord, groupSize: Int) -> Bool {
+        record.mayHoldLog && groupSize < Self.mostVoters + voterPlan.standbys
     }
 
     /// The next change, or nil if none is due.

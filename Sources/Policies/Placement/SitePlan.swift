@@ -42,7 +42,7 @@ package struct SitePlan: Sendable {
         at moment: ContinuousClock.Instant,
         now: Timestamp
     ) -> [Command] {
-        guard state.has(.sites), !state.awaitsOldLeases else { return [] }
+        guard !state.awaitsOldLeases else { return [] }
         var commands = Self.timeoutConfirmations(state, liveness, voters).map(Command.site)
         let members = state.members
         let first = members.first?.site

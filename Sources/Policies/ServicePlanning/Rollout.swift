@@ -179,7 +179,7 @@ struct Rollout {
     private func wakeCommand(of job: JobRecord) -> ServiceCommand? {
         guard job.isDormant, let instance = job.instance else { return nil }
         let mayCancel =
-            state.has(.sleepCancellation) && job.isReplaceable && instance.cancelsSleep == nil
+            job.isReplaceable && instance.cancelsSleep == nil
             && (job.state == .running || job.state == .checkpointing)
         guard !instance.isStopping || mayCancel else { return nil }
         return job.isAsleep

@@ -84,8 +84,18 @@ protocol GodwitCommand: ParsableCommand {
 
 extension CommandConfiguration {
     /// The configuration of a command without subcommands; groups use `init`.
-    static func ofCommand(commandName: String, abstract: String, discussion: String = "") -> CommandConfiguration {
-        var configuration = CommandConfiguration(commandName: commandName, abstract: abstract, discussion: discussion)
+    static func ofCommand(
+        commandName: String,
+        aliases: [String] = [],
+        abstract: String,
+        discussion: String = ""
+    ) -> CommandConfiguration {
+        var configuration = CommandConfiguration(
+            commandName: commandName,
+            abstract: abstract,
+            discussion: discussion,
+            aliases: aliases
+        )
         // Setting a parent name speeds up `Program.parseSubcommand`. Without one, ArgumentParser treats the command as
         // the root and parses twice more to look for --generate-completion-script.
         configuration._superCommandName = "godwit"

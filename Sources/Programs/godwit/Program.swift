@@ -42,7 +42,7 @@ enum Program {
         defer { for channel in [context.output, context.diagnostics] { channel.finish() } }
         if let slurm = SlurmProgram(arguments) { return await slurm.run(in: context) }
         // Parse before the first `await`, which has to wait for another thread to start.
-        let command = parseSubcommand(normalized(arguments))
+        let command = parseSubcommand(hoistingGlobalOptions(arguments))
         return await RawText.$isEnabled.withValue(arguments.prefix { $0 != "--" }.contains("--raw")) {
             await $hasTerminator.withValue(arguments.contains("--")) { await run(command, arguments, in: context) }
         }
@@ -68,7 +68,7 @@ enum Program {
                 try context.output.send(style.jobFileHelp().joined(separator: "\n") + "\n")
                 return .success
             }
-            let arguments = normalized(arguments)
+            let arguments = hoistingGlobalOptions(arguments)
             if let correction = CommandSuggestions.correction(arguments) { throw CommandFailure(.usage, correction) }
             let parsed = try Godwit.parseAsRoot(arguments)
             guard let command = parsed as? any GodwitCommand else {
@@ -126,13 +126,6 @@ enum Program {
         guard let start = text.firstRange(of: marker) else { return nil }
         let rest = text[start.upperBound...]
         return rest.firstIndex(of: "'").map { String(rest[..<$0]) }
-    }
-
-    /// The command line as the parser expects it: the command's words first, and all in their current spelling.
-    private static func normalized(_ arguments: [String]) -> [String] {
-        // `hoistingGlobalOptions` does not recognize subcommand names from earlier releases, so run it again after
-        // those names have been replaced.
-        hoistingGlobalOptions(FormerSpellings.replaced(in: hoistingGlobalOptions(arguments)))
     }
 
     /// Moves global options from before or within a command's name to just after it.

@@ -3,8 +3,6 @@ package import ControlMessages
 
 extension WireClusterEventsRequest {
     /// Whether an event passes the request's filters.
-    ///
-    /// Clients also apply this, because older agents filter only by node.
     package func matches(_ event: WireClusterEvent) -> Bool {
         (user.isEmpty || event.by == user)
             && (job.isEmpty || event.job == job || event.jobID == job)

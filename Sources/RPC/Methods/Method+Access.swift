@@ -13,12 +13,12 @@ extension Method<WireAccessShowRequest, WireAccessReply> {
 
 extension Method<WireAccessGatesRequest, WireAccessReply> {
     /// Turns security settings on or off.
-    package static let accessGates = Self(.accessGates, routing: .leader, permission: .user(.admin), minimumFormat: 8)
+    package static let accessGates = Self(.accessGates, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireAccessPathRequest, WireAccessReply> {
     /// Allows jobs to use a host path, or revokes that.
-    package static let accessPath = Self(.accessPath, routing: .leader, permission: .user(.admin), minimumFormat: 8)
+    package static let accessPath = Self(.accessPath, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireAccessAccountRequest, WireAccessReply> {
@@ -26,14 +26,13 @@ extension Method<WireAccessAccountRequest, WireAccessReply> {
     package static let accessAccount = Self(
         .accessAccount,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 8
+        permission: .user(.admin)
     )
 }
 
 extension Method<WireAccessVotersRequest, WireAccessReply> {
     /// Sets which nodes may become Raft voters.
-    package static let accessVoters = Self(.accessVoters, routing: .leader, permission: .user(.admin), minimumFormat: 8)
+    package static let accessVoters = Self(.accessVoters, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireAccessAddressRequest, WireAccessReply> {
@@ -41,8 +40,7 @@ extension Method<WireAccessAddressRequest, WireAccessReply> {
     package static let accessAddress = Self(
         .accessAddress,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 8
+        permission: .user(.admin)
     )
 }
 
@@ -51,17 +49,16 @@ extension Method<WireAccessScriptsRequest, WireAccessReply> {
     package static let accessScripts = Self(
         .accessScripts,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 9
+        permission: .user(.admin)
     )
 }
 
 extension Method<WireAccessImageRequest, WireAccessReply> {
     /// Adds or removes a trusted source of images.
-    package static let accessImage = Self(.accessImage, routing: .leader, permission: .user(.admin), minimumFormat: 10)
+    package static let accessImage = Self(.accessImage, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireAccessRateRequest, WireAccessReply> {
     /// Sets how many requests per second a user may make.
-    package static let accessRate = Self(.accessRate, routing: .leader, permission: .user(.admin), minimumFormat: 10)
+    package static let accessRate = Self(.accessRate, routing: .leader, permission: .user(.admin))
 }

@@ -54,7 +54,6 @@ extension Method<WireCheckpointImportRequest, WireCheckpointImportReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 6,
         timeout: { $0.isLast ? .memoryTransferTimeout : .seconds(30) }
     )
 }
@@ -65,7 +64,6 @@ extension Method<WireCheckpointRemoveRequest, WireCheckpointRemoveReply> {
         .checkpointRemove,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownJob,
-        minimumFormat: 6
+        on: .ownJob
     )
 }

@@ -19,8 +19,7 @@ extension Method<WireCourseSetRequest, WireCourseSetReply> {
         .courseSet,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 11
+        on: .ownResource
     )
 }
 
@@ -51,7 +50,6 @@ extension Method<WireCourseStopRequest, WireCourseStopReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 11,
         timeout: { _ in .seconds(120) }
     )
 }

@@ -7,8 +7,7 @@ extension Method<WireDatasetOpenRequest, WireDatasetOpenReply> {
         .datasetOpen,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -20,7 +19,6 @@ extension Method<WireDatasetUploadRequest, WireDatasetUploadReply> {
         permission: .user(.submit),
         on: .ownResource,
         streaming: .bidirectional,
-        minimumFormat: 10,
         subject: { MethodSubject($0.node) },
         isLongRunning: { _ in true }
     )
@@ -34,7 +32,6 @@ extension Method<WireDatasetScanRequest, WireDatasetScanReply> {
         permission: .user(.submit),
         on: .ownResource,
         streaming: .serverStream,
-        minimumFormat: 10,
         isLongRunning: { _ in true }
     )
 }
@@ -45,8 +42,7 @@ extension Method<WireDatasetCommitRequest, WireDatasetTransferReply> {
         .datasetCommit,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -58,7 +54,6 @@ extension Method<WireDatasetReadRequest, WireDatasetPiece> {
         permission: .user(.submit),
         on: .ownResource,
         streaming: .serverStream,
-        minimumFormat: 10,
         subject: { MethodSubject($0.node) },
         isLongRunning: { _ in true }
     )
@@ -71,7 +66,6 @@ extension Method<WireDatasetSearchRequest, WireDatasetSearchReply> {
         routing: .namedNode(elseHere: false),
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 10,
         subject: { MethodSubject($0.node) },
         isLongRunning: { _ in true },
         timeout: { _ in .seconds(3600) }
@@ -84,7 +78,6 @@ extension Method<WireDatasetCommitRequest, WireDatasetReply> {
         .datasetWithdrawFiles,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }

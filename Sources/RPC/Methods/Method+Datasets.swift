@@ -37,8 +37,7 @@ extension Method<WireDatasetGrantRequest, WireDatasetReply> {
         .datasetGrant,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -48,8 +47,7 @@ extension Method<WireDatasetRevokeRequest, WireDatasetReply> {
         .datasetRevoke,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -59,8 +57,7 @@ extension Method<WireDatasetCopyRequest, WireDatasetReply> {
         .datasetCopy,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 11
+        on: .ownResource
     )
 }
 
@@ -70,8 +67,7 @@ extension Method<WireDatasetReleaseRequest, WireDatasetReply> {
         .datasetRelease,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -81,8 +77,7 @@ extension Method<WireDatasetWithdrawRequest, WireDatasetReply> {
         .datasetWithdraw,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -92,7 +87,6 @@ extension Method<WireDatasetRemoveRequest, WireDatasetReply> {
         .datasetRemove,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }

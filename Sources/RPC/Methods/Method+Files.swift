@@ -7,8 +7,7 @@ extension Method<WireSecretSetRequest, WireSecretListReply> {
         .secretSet,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 9
+        on: .ownResource
     )
 }
 
@@ -18,8 +17,7 @@ extension Method<WireSecretRemoveRequest, WireSecretListReply> {
         .secretRemove,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 9
+        on: .ownResource
     )
 }
 
@@ -30,7 +28,6 @@ extension Method<WireSecretListRequest, WireSecretListReply> {
         routing: .leaderOrLocal,
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
@@ -43,7 +40,6 @@ extension Method<WireFileUploadRequest, WireFileUploadReply> {
         permission: .user(.call),
         on: .ownResource,
         streaming: .bidirectional,
-        minimumFormat: 9,
         isLongRunning: { _ in true }
     )
 }
@@ -56,7 +52,6 @@ extension Method<WireImageFindRequest, WireImageFindReply> {
         permission: .user(.submit),
         on: .ownResource,
         effect: .read,
-        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
@@ -69,7 +64,6 @@ extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
         permission: .user(.submit),
         on: .ownJob,
         effect: .read,
-        minimumFormat: 10,
         idempotentForm: { $0 }
     )
     /// Tries again to store kept output at its destination.
@@ -78,7 +72,6 @@ extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 10,
         isLongRunning: { _ in true },
         timeout: { _ in .seconds(86400) }
     )
@@ -88,7 +81,6 @@ extension Method<WireKeptOutputRequest, WireKeptOutputReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 10,
         timeout: { _ in .seconds(900) }
     )
 }
@@ -101,7 +93,6 @@ extension Method<WireKeptOutputRequest, WireKeptOutputPiece> {
         permission: .user(.submit),
         on: .ownJob,
         streaming: .serverStream,
-        minimumFormat: 10,
         isLongRunning: { _ in true }
     )
 }
@@ -141,7 +132,6 @@ extension Method<WireFunctionResultRequest, WireFunctionResultListReply> {
         permission: .user(.call),
         on: .ownJob,
         effect: .read,
-        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }
@@ -154,7 +144,6 @@ extension Method<WireFunctionResultRequest, WireFunctionResultPiece> {
         permission: .user(.call),
         on: .ownJob,
         streaming: .serverStream,
-        minimumFormat: 10,
         isLongRunning: { _ in true }
     )
 }

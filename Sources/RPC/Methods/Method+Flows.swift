@@ -7,8 +7,7 @@ extension Method<WireJobRestartRequest, WireJobRestartReply> {
         .jobRestart,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownJob,
-        minimumFormat: 9
+        on: .ownJob
     )
 }
 
@@ -19,7 +18,7 @@ extension Method<WireJobContinueRequest, WireJobRestartReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 12
+        isNew: true
     )
 }
 
@@ -30,7 +29,7 @@ extension Method<WireJobAcceptRequest, WireJobRestartReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 12
+        isNew: true
     )
 }
 
@@ -41,7 +40,6 @@ extension Method<WireJobGraphRequest, WireJobGraphReply> {
         routing: .leaderOrLocal,
         permission: .user(.read),
         on: .anyJob,
-        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
@@ -52,7 +50,6 @@ extension Method<WireJobTriggerRequest, WireJobTriggerReply> {
         .jobTrigger,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownJob,
-        minimumFormat: 10
+        on: .ownJob
     )
 }

@@ -8,7 +8,6 @@ extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(300) }
     )
@@ -22,7 +21,6 @@ extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {
         permission: .user(.submit),
         on: .ownJob,
         effect: .read,
-        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(300) }
     )
@@ -56,8 +54,7 @@ extension Method<WireFunctionChangeRequest, WireFunctionReply> {
         .functionChange,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownJob,
-        minimumFormat: 10
+        on: .ownJob
     )
 }
 
@@ -68,7 +65,6 @@ extension Method<WireFunctionCallRequest, WireFunctionCallReply> {
         routing: .leader,
         permission: .user(.call),
         on: .ownJob,
-        minimumFormat: 10,
         idempotentForm: { request in
             var request = request
             if request.idempotencyKey.isEmpty {

@@ -17,8 +17,7 @@ extension Method<WireImageScanRequest, WireImageScanReply> {
         .imageScan,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 11
+        on: .ownResource
     )
 }
 
@@ -29,7 +28,6 @@ extension Method<WireImagePushRequest, WireImagePushReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 11,
         isLongRunning: { _ in true },
         timeout: { _ in .imagePushTimeout + .seconds(60) }
     )

@@ -10,7 +10,6 @@ extension Method<WireInviteRequest, WireInviteReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }
@@ -33,7 +32,6 @@ extension Method<WireInvitationRevokeRequest, WireInvitationListReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }

@@ -125,7 +125,6 @@ extension Method<WireJobMigrateRequest, WireJobMigrateReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 6,
         timeout: { _ in .memoryTransferTimeout }
     )
 }

@@ -15,12 +15,12 @@ extension Method<WireScaleSetRequest, WireScaleReply> {
     /// Creates, changes or removes a machine class.
     ///
     /// Users without the admin role can manage only the classes of their own nodes.
-    package static let scaleSet = Self(.scaleSet, routing: .leader, permission: .user(.submit), minimumFormat: 9)
+    package static let scaleSet = Self(.scaleSet, routing: .leader, permission: .user(.submit))
 }
 
 extension Method<WireScaleActRequest, WireScaleReply> {
     /// Starts or stops machines by hand, or pauses or resumes a class.
-    package static let scaleAct = Self(.scaleAct, routing: .leader, permission: .user(.submit), minimumFormat: 9)
+    package static let scaleAct = Self(.scaleAct, routing: .leader, permission: .user(.submit))
 }
 
 extension Method<WireEnrolRequest, WireCertifyReply> {

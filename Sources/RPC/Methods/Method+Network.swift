@@ -13,5 +13,5 @@ extension Method<WireNetworkShowRequest, WireNetworkReply> {
 
 extension Method<WireNetworkSetRequest, WireNetworkReply> {
     /// Turns the cluster's network on or off, or changes a site's addresses.
-    package static let networkSet = Self(.networkSet, routing: .leader, permission: .user(.admin), minimumFormat: 9)
+    package static let networkSet = Self(.networkSet, routing: .leader, permission: .user(.admin))
 }

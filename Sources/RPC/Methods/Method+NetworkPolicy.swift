@@ -3,7 +3,7 @@ import TLS
 
 extension Method<WireSiteRule, WireSiteRule> {
     /// Adds a firewall rule ahead of all others.
-    package static let siteRuleAdd = Self(.siteRuleAdd, routing: .leader, permission: .user(.admin), minimumFormat: 9)
+    package static let siteRuleAdd = Self(.siteRuleAdd, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireSiteListRequest, WireSiteRuleListReply> {
@@ -12,7 +12,6 @@ extension Method<WireSiteListRequest, WireSiteRuleListReply> {
         .siteRuleList,
         routing: .leaderOrLocal,
         permission: .user(.read),
-        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
@@ -22,14 +21,13 @@ extension Method<WireSiteRule, WireSiteRuleListReply> {
     package static let siteRuleRemove = Self(
         .siteRuleRemove,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 9
+        permission: .user(.admin)
     )
 }
 
 extension Method<WireGuest, WireGuestAddReply> {
     /// Adds a VPN client by its public key.
-    package static let guestAdd = Self(.guestAdd, routing: .leader, permission: .user(.admin), minimumFormat: 9)
+    package static let guestAdd = Self(.guestAdd, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireSiteListRequest, WireGuestListReply> {
@@ -38,12 +36,11 @@ extension Method<WireSiteListRequest, WireGuestListReply> {
         .guestList,
         routing: .leaderOrLocal,
         permission: .user(.read),
-        minimumFormat: 9,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireGuest, WireGuestListReply> {
     /// Removes a VPN client by its name, and returns the remaining ones.
-    package static let guestRemove = Self(.guestRemove, routing: .leader, permission: .user(.admin), minimumFormat: 9)
+    package static let guestRemove = Self(.guestRemove, routing: .leader, permission: .user(.admin))
 }

@@ -3,7 +3,7 @@ import TLS
 
 extension Method<WireAccessOwnerRequest, WireAccessReply> {
     /// Grants or revokes a user's permission to add owned nodes, which are machines that the user controls.
-    package static let accessOwner = Self(.accessOwner, routing: .leader, permission: .user(.admin), minimumFormat: 10)
+    package static let accessOwner = Self(.accessOwner, routing: .leader, permission: .user(.admin))
 }
 
 extension WireMethod {

@@ -7,8 +7,7 @@ extension Method<WirePortOpenRequest, WirePortOpenReply> {
         .portOpen,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownJob,
-        minimumFormat: 8
+        on: .ownJob
     )
 }
 
@@ -18,8 +17,7 @@ extension Method<WireJobExecRequest, WirePortOpenReply> {
         .jobExec,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownJob,
-        minimumFormat: 9
+        on: .ownJob
     )
 }
 

@@ -19,8 +19,7 @@ extension Method<WireRecordRetentionRequest, WireRecordRetentionReply> {
     package static let recordRetention = Self(
         .recordRetention,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 10
+        permission: .user(.admin)
     )
 }
 

@@ -8,7 +8,6 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
@@ -22,7 +21,6 @@ extension Method<WireServiceApplyRequest, WireServiceApplyReply> {
         permission: .user(.submit),
         on: .ownJob,
         effect: .read,
-        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
@@ -56,8 +54,7 @@ extension Method<WireServiceChangeRequest, WireServiceReply> {
         .serviceChange,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownJob,
-        minimumFormat: 10
+        on: .ownJob
     )
 }
 
@@ -68,7 +65,6 @@ extension Method<WireAccessLogRequest, WireAccessLogReply> {
         routing: .namedNode(elseHere: false),
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 11,
         subject: { MethodSubject($0.node) },
         idempotentForm: { $0 }
     )
@@ -81,12 +77,11 @@ extension Method<WireRouteLoginRequest, WireRouteLoginReply> {
         routing: .leaderOrLocal,
         permission: .user(.read),
         on: .ownResource,
-        minimumFormat: 11,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireAccessClaimRequest, WireAccessReply> {
     /// Grants or revokes the use of a host name or ports in users' service routes.
-    package static let accessClaim = Self(.accessClaim, routing: .leader, permission: .user(.admin), minimumFormat: 10)
+    package static let accessClaim = Self(.accessClaim, routing: .leader, permission: .user(.admin))
 }

@@ -13,22 +13,22 @@ extension Method<WireSharesShowRequest, WireSharesReply> {
 
 extension Method<WireAccountSetRequest, WireSharesReply> {
     /// Creates, changes or removes an account, or sets the half-life of fair-share usage.
-    package static let accountSet = Self(.accountSet, routing: .leader, permission: .user(.admin), minimumFormat: 9)
+    package static let accountSet = Self(.accountSet, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireQueueSetRequest, WireSharesReply> {
     /// Creates, changes or removes a queue.
-    package static let queueSet = Self(.queueSet, routing: .leader, permission: .user(.admin), minimumFormat: 9)
+    package static let queueSet = Self(.queueSet, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireLicenceSetRequest, WireSharesReply> {
     /// Sets or removes the total of a software licence.
-    package static let licenceSet = Self(.licenceSet, routing: .leader, permission: .user(.admin), minimumFormat: 11)
+    package static let licenceSet = Self(.licenceSet, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireQueueReserveRequest, WireSharesReply> {
     /// Creates or ends a reservation of nodes.
-    package static let queueReserve = Self(.queueReserve, routing: .leader, permission: .user(.admin), minimumFormat: 9)
+    package static let queueReserve = Self(.queueReserve, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireNodeLabelRequest, WireNodeLabelReply> {
@@ -37,8 +37,7 @@ extension Method<WireNodeLabelRequest, WireNodeLabelReply> {
         .nodeLabel,
         routing: .leader,
         permission: .user(.admin),
-        on: .node,
-        minimumFormat: 9
+        on: .node
     )
 }
 
@@ -49,7 +48,6 @@ extension Method<WireJobSteerRequest, WireJobSteerReply> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownJob,
-        minimumFormat: 9,
         timeout: { _ in .seconds(120) }
     )
 }

@@ -3,5 +3,5 @@ import TLS
 
 extension Method<WireSiteSetRequest, WireSiteSetReply> {
     /// Sets a site's partition timeout, or the bandwidth limit of one of its links.
-    package static let siteSet = Self(.siteSet, routing: .leader, permission: .user(.admin), minimumFormat: 8)
+    package static let siteSet = Self(.siteSet, routing: .leader, permission: .user(.admin))
 }

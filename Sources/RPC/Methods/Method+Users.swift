@@ -8,7 +8,6 @@ extension Method<WireTokenCreateRequest, WireTokenReply> {
         routing: .leader,
         permission: .anyRole,
         on: .ownResource,
-        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }
@@ -30,8 +29,7 @@ extension Method<WireTokenRevokeRequest, WireTokenReply> {
         .tokenRevoke,
         routing: .leader,
         permission: .anyRole,
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -53,8 +51,7 @@ extension Method<WireSessionOpenRequest, WireTokenReply> {
         routing: .leader,
         permission: .unenrolled,
         on: .caller,
-        effect: .read,
-        minimumFormat: 10
+        effect: .read
     )
 }
 
@@ -70,8 +67,7 @@ extension Method<WireLoginRelayRequest, WireLoginRelayReply> {
         routing: .leader,
         permission: .unenrolled,
         on: .caller,
-        effect: .read,
-        minimumFormat: 11
+        effect: .read
     )
 }
 
@@ -83,14 +79,13 @@ extension Method<WireLoginRequest, WireTokenReply> {
         permission: .unenrolled,
         on: .caller,
         effect: .read,
-        minimumFormat: 10,
         idempotentForm: { $0 }
     )
 }
 
 extension Method<WireAccessLoginRequest, WireAccessLoginReply> {
     /// Adds, changes or removes a login provider or one of its group mappings.
-    package static let accessLogin = Self(.accessLogin, routing: .leader, permission: .user(.admin), minimumFormat: 10)
+    package static let accessLogin = Self(.accessLogin, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireAccessLoginShowRequest, WireAccessLoginReply> {
@@ -128,7 +123,7 @@ extension Method<WireUserShowRequest, WireUserReply> {
 
 extension Method<WireUserDisableRequest, WireUserReply> {
     /// Disables or enables a user.
-    package static let userDisable = Self(.userDisable, routing: .leader, permission: .user(.admin), minimumFormat: 10)
+    package static let userDisable = Self(.userDisable, routing: .leader, permission: .user(.admin))
 }
 
 extension Method<WireUserTransferRequest, WireUserReply> {
@@ -136,7 +131,6 @@ extension Method<WireUserTransferRequest, WireUserReply> {
     package static let userTransfer = Self(
         .userTransfer,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 11
+        permission: .user(.admin)
     )
 }

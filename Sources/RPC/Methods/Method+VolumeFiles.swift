@@ -8,7 +8,6 @@ extension Method<WireVolumeOpenRequest, WireVolumeTicket> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 11,
         timeout: { _ in .seconds(90) }
     )
 }
@@ -20,7 +19,6 @@ extension Method<WireFileListRequest, WireFileListReply> {
         routing: .namedNode(elseHere: false),
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 11,
         subject: { MethodSubject($0.ticket.node) },
         timeout: { _ in .seconds(90) }
     )
@@ -34,7 +32,6 @@ extension Method<WireVolumeFileRequest, WireVolumeFileReply> {
         permission: .user(.submit),
         on: .ownResource,
         streaming: .serverStream,
-        minimumFormat: 11,
         subject: { MethodSubject($0.ticket.node) },
         isLongRunning: { _ in true }
     )
@@ -45,7 +42,6 @@ extension Method<WireVolumeFileRequest, WireVolumeFileReply> {
         permission: .user(.submit),
         on: .ownResource,
         streaming: .bidirectional,
-        minimumFormat: 11,
         subject: { MethodSubject($0.ticket.node) },
         isLongRunning: { _ in true }
     )
@@ -59,7 +55,6 @@ extension Method<WireVolumeTicket, WireVolumeCopyReply> {
         permission: .user(.submit),
         on: .ownResource,
         streaming: .serverStream,
-        minimumFormat: 11,
         subject: { MethodSubject($0.node) },
         isLongRunning: { _ in true }
     )
@@ -71,7 +66,6 @@ extension Method<WireVolumeTicket, WireDatasetTransferReply> {
         .volumeCommit,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 11
+        on: .ownResource
     )
 }

@@ -29,8 +29,7 @@ extension Method<WireVolumeChangeRequest, WireVolumeReply> {
         .volumeCreate,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -40,8 +39,7 @@ extension Method<WireVolumeChangeRequest, WireVolumeReply> {
         .volumeResize,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -51,8 +49,7 @@ extension Method<WireVolumeRequest, WireVolumeReply> {
         .volumeRemove,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -61,8 +58,7 @@ extension Method<WireVolumeRequest, WireVolumeReply> {
     package static let volumeRelease = Self(
         .volumeRelease,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 10
+        permission: .user(.admin)
     )
 }
 
@@ -71,8 +67,7 @@ extension Method<WireVolumeStorageSetRequest, WireVolumeListReply> {
     package static let volumeStorageSet = Self(
         .volumeStorageSet,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 10
+        permission: .user(.admin)
     )
 }
 
@@ -81,7 +76,6 @@ extension Method<WireVolumeStorageRemoveRequest, WireVolumeListReply> {
     package static let volumeStorageRemove = Self(
         .volumeStorageRemove,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 10
+        permission: .user(.admin)
     )
 }

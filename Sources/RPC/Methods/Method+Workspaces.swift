@@ -8,7 +8,6 @@ extension Method<WireWorkspaceOpenRequest, WireWorkspace> {
         routing: .leader,
         permission: .user(.submit),
         on: .ownResource,
-        minimumFormat: 10,
         idempotentForm: { $0 },
         timeout: { _ in .seconds(90) }
     )
@@ -42,8 +41,7 @@ extension Method<WireWorkspaceStopRequest, WireWorkspace> {
         .workspaceStop,
         routing: .leader,
         permission: .user(.submit),
-        on: .ownResource,
-        minimumFormat: 10
+        on: .ownResource
     )
 }
 
@@ -52,7 +50,6 @@ extension Method<WireWorkspaceTemplateRequest, WireWorkspaceTemplate> {
     package static let workspaceTemplate = Self(
         .workspaceTemplate,
         routing: .leader,
-        permission: .user(.admin),
-        minimumFormat: 10
+        permission: .user(.admin)
     )
 }

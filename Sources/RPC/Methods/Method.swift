@@ -33,7 +33,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
     ///     to `read`.
     ///   - streaming: unary or streaming.
     ///   - lane: the connection that carries it between agents.
-    ///   - minimumFormat: the state format that all nodes must support before it is served; nil for no minimum.
+    ///   - isNew: whether the last release lacks it, so that it is served only once all nodes are upgraded.
     ///   - lineage: the request field that is checked to reject callers from another cluster lineage.
     ///   - subject: extracts the job or node name by which a request is routed.
     ///   - idempotentForm: returns the request in a form that is safe to retry; nil if retries are unsafe.
@@ -47,7 +47,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
         effect: MethodEffect? = nil,
         streaming: StreamingMode = .unary,
         lane: MethodLane = .users,
-        minimumFormat: Int? = nil,
+        isNew: Bool = false,
         lineage: LineageField? = nil,
         subject: (@Sendable (Request) -> MethodSubject)? = nil,
         idempotentForm: (@Sendable (Request) -> Request)? = nil,
@@ -67,7 +67,7 @@ package struct Method<Request: Message, Reply: Message>: Sendable {
             effect: effect ?? (routing == .leader && permission != .node && streaming == .unary ? .write : .read),
             streaming: streaming,
             lane: lane,
-            minimumFormat: minimumFormat,
+            isNew: isNew,
             subject: { (try? subject?($0.decode())) ?? MethodSubject("") },
             idempotentForm: { request in
                 guard let idempotentForm, let message: Request = try? request.decode() else { return nil }

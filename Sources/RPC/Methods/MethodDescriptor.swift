@@ -11,8 +11,8 @@ package struct MethodDescriptor: Sendable {
     package let effect: MethodEffect
     package let streaming: StreamingMode
     package let lane: MethodLane
-    /// The state format that all nodes must support before the method is served; nil if there is no minimum.
-    package let minimumFormat: Int?
+    /// Whether the method is served only once all nodes run this release.
+    package let isNew: Bool
     /// The job or node that a request names.
     package let subject: @Sendable (RPCRequest) -> MethodSubject
     /// The idempotent form of a request; nil if it is not safe to repeat.

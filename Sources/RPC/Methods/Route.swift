@@ -14,7 +14,7 @@ package struct Route: Sendable {
     package var inlineHandler: (@Sendable (RPCRequest, LineageCheck) throws -> ByteBuffer)?
     /// Whether the reply of `inlineHandler` may be deferred and batched with others.
     package var mayDeferReply: @Sendable (RPCRequest) -> Bool = { _ in false }
-    /// Adapts a unary reply that another agent may have produced, for example to redact what an older one has not.
+    /// Adapts a unary reply that another agent may have produced.
     package var redactReply: (@Sendable (ByteBuffer, RPCRequest) async throws -> ByteBuffer)?
 }
 

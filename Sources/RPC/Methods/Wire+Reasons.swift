@@ -3,7 +3,7 @@ package import ControlMessages
 import Transport
 
 extension WireDecision {
-    /// The decision's structured reason, which is parsed from its text if it comes from an agent of version 0.4.0.
+    /// The decision's structured reason, which is parsed from its text if it was stored without one.
     package var cause: Reason { Reason(reason) ?? LegacyMessages.reason(ofDecision: kind, sentence) }
 }
 

@@ -4,7 +4,7 @@ import SwiftProtobuf
 import Transport
 
 // Derives the cluster's problems from a status reply. Agents and clients share this code, so they reach the same
-// result, and a client can also evaluate the reply of an agent of version 0.4.0.
+// result.
 extension WireStatusReply {
     /// Every problem: first those that follow from `health`, then those that agents report.
     ///
@@ -16,10 +16,7 @@ extension WireStatusReply {
 
     /// The entries of `problems`, which agents reported, with their structured reasons.
     package var reportedProblems: [Problem] {
-        guard !verdict.isEmpty else {
-            return problems.map { Problem(LegacyMessages.reason(ofProblem: $0), message: $0) }
-        }
-        return problemDetails.suffix(problems.count).map(Problem.init)
+        problemDetails.suffix(problems.count).map(Problem.init)
     }
 
     /// Fills in `problems`, `problemDetails` and `verdict`; `health` must be complete.

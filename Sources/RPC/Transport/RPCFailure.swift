@@ -78,7 +78,7 @@ package struct RPCFailure: Error, Sendable, Equatable, CustomStringConvertible {
     package init(_ wire: WireFailure) {
         code = Code(rawValue: wire.code.rawValue) ?? .internal
         message = wire.message
-        reason = Reason(wire.reason) ?? LegacyMessages.reason(ofFailure: wire.message) ?? code.reason
+        reason = Reason(wire.reason) ?? code.reason
         isSafeToRetry = wire.notBegun
         problems = wire.problems.map { problem in
             DocumentProblem(

@@ -20,9 +20,6 @@ package enum CallAuthentication: Sendable, Equatable {
 
 /// Authenticates forwarded calls, and writes users' operations to the audit log.
 package protocol Authenticating: Sendable {
-    /// Whether all agents send every audited operation to the leader first.
-    var auditsOnLeader: Bool { get async }
-
     /// Refuses a request from a user-owned node if that user is no longer allowed to own nodes.
     func admit(owned request: RPCRequest) async throws
 
@@ -36,11 +33,6 @@ package protocol Authenticating: Sendable {
         from sender: PeerIdentity,
         isForHolder: Bool
     ) async throws -> (PeerIdentity, CallAuthentication)
-
-    /// Adapts a request for forwarding to a node, which may run an older release.
-    ///
-    /// Throws `RPCFailure` if that node would reveal more than the caller may see.
-    func forwardable(_ request: RPCRequest, _ method: MethodDescriptor, to node: NodeID) async throws -> RPCRequest
 
     /// Runs an operation on the leader, so that it is audited and each signature takes effect only once.
     func runAudited(
@@ -64,8 +56,6 @@ package struct Authenticator: Authenticating {
         self.signer = signer
         self.now = now
     }
-
-    package var auditsOnLeader: Bool { get async { await replica.mayUse(.attributedCommands) } }
 
     private var isOwned: Bool { signer.identity.owner != nil }
 
@@ -97,7 +87,6 @@ package struct Authenticator: Authenticating {
         {
             await signer.lookUpKey(of: signed.signature)
         }
-        let request = narrowedBySignature(request)
         let named = request.peer
         let agent = NodeID(rawValue: sender.commonName)
         if named == sender { return (named, .connection) }
@@ -141,8 +130,6 @@ package struct Authenticator: Authenticating {
         let isWorker = await !replica.isFullReplica(agent)
         let state = await replica.state
         let isTrustedWorker = isWorker && state.trustsReads(through: agent)
-        // Clients before 0.6.0 do not sign these, because every agent answered them itself.
-        if isTrustedWorker, method.routing == .fullReplica, case .user = named { return named }
         let remedy = isWorker ? ". For this node alone, use `\(ClusterState.commandToTrust(agent))`" : ""
         let isForReaders = method.permission == .user(.read) || method.permission == .anyRole
         guard isForReaders, named.right != .call, method.scope != .jobOutput else {
@@ -159,36 +146,6 @@ package struct Authenticator: Authenticating {
         // The caller gets no more access than a standby has.
         guard case .user(let cluster, let user, let right) = named else { return sender }
         return .user(cluster: cluster, user: user, right: right.permissions.contains(.viewAll) ? .read : .readOwn)
-    }
-
-    /// Narrows the caller's role from `read` to `readOwn` if the request was signed with a `readOwn` key.
-    ///
-    /// A 0.5.0 agent forwards every read-only key as `read`.
-    private func narrowedBySignature(_ request: RPCRequest) -> RPCRequest {
-        guard case .user(_, _, .read) = request.peer else { return request }
-        let narrowed = request.with(.readOwn)
-        return (try? SignedRequest(request)?.signer(verifiedBy: signer)) == narrowed.peer ? narrowed : request
-    }
-
-    package func forwardable(
-        _ request: RPCRequest,
-        _ method: MethodDescriptor,
-        to node: NodeID
-    ) async throws -> RPCRequest {
-        guard request.peer.right == .readOwn else { return request }
-        let state = await replica.state
-        guard !state.mayUse(.limitedReadKeys), state.node(node)?.supports(.limitedReadKeys) != true else {
-            return request
-        }
-        // That node knows only the role `read`. With privacy off, the wider role exposes only additional datasets,
-        // which any agent can list.
-        let isPublic = !state.access.isEnforced(.privacy) && method.routing != .leaderOrLocal
-        if isPublic || method.scope == .ownResource || method.number == .functionNotify { return request.with(.read) }
-        throw RPCFailure(
-            .conflict,
-            "node \(node) cannot limit a read-only token to its user's work; upgrade that node, or use your own login",
-            isSafeToRetry: true
-        )
     }
 
     /// Why a forwarded request could not be authenticated.

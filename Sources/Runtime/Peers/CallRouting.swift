@@ -33,8 +33,8 @@ package protocol CallRouting: Sendable {
     /// The time since this agent last heard from a leader; nil unless that is longer than a normal election.
     func leaderlessTime() async -> Duration?
 
-    /// Throws an `RPCFailure` that names the nodes to upgrade, unless all nodes support this state format.
-    func require(version: Int) async throws
+    /// Throws an `RPCFailure` that names the nodes to upgrade, unless all nodes run this release.
+    func requireNewestFormat() async throws
 
     /// Whether a node is at another site that the leader has marked as partitioned.
     func isPartitioned(_ node: NodeID) async -> Bool

@@ -112,7 +112,7 @@ package struct RoutingHandler: RPCHandler {
     }
 
     private func routeAdmitted(_ call: DeclaredCall, _ arrival: CallOrigin) async throws {
-        guard call.method.effect != .read, call.evidence != .recorded, await authenticator.auditsOnLeader else {
+        guard call.method.effect != .read, call.evidence != .recorded else {
             return try await dispatchWithRedirect(call, arrival)
         }
         try await sendToLeader(call, arrival, fallsBackToLocal: false) { call in
@@ -188,7 +188,7 @@ package struct RoutingHandler: RPCHandler {
     ///
     /// `isLastResort` says that the call is here only because the right agent did not answer.
     private func handleLocally(_ call: DeclaredCall, isLastResort: Bool = false) async throws {
-        if let version = call.method.minimumFormat { try await routing.require(version: version) }
+        if call.method.isNew { try await routing.requireNewestFormat() }
         // The agents' most frequent calls need none of the following.
         if call.method.scope == .wrappedContent { return try await routes.handle(call.rpc) }
         guard let view = await routing.workerView() else {
@@ -204,7 +204,7 @@ package struct RoutingHandler: RPCHandler {
         if call.isForwarded { try await view.requireWholeState() }
         if let other = await replicas.reachable() {
             do {
-                return try await forward(call.forwarded(to: .holder), call.method, to: other, answering: call.rpc.sink)
+                return try await link.forward(call.forwarded(to: .holder), to: other, answering: call.rpc.sink)
             } catch let failure as RPCFailure where failure.code == .unavailable {
                 guard call.allowsPartialAnswer, call.mayBeAnsweredElsewhere(after: failure) else { throw failure }
             }
@@ -249,7 +249,7 @@ package struct RoutingHandler: RPCHandler {
             return try await handleLocally(call)
         }
         do {
-            try await forward(call.forwarded(to: .holder), call.method, to: holder, answering: call.rpc.sink)
+            try await link.forward(call.forwarded(to: .holder), to: holder, answering: call.rpc.sink)
         } catch let failure as RPCFailure where fallsBackToLocal && call.mayBeAnsweredElsewhere(after: failure) {
             // Try the leader. Nodes that ran the job earlier release its output only to a Raft voter, and this node may
             // not be a voter.
@@ -342,9 +342,8 @@ package struct RoutingHandler: RPCHandler {
     private func forwardToLeader(_ call: DeclaredCall, _ idempotentRequest: RPCRequest?, to leader: NodeID) async throws
     {
         guard let idempotentRequest else {
-            return try await forward(call.forwarded(to: .leader), call.method, to: leader, answering: call.rpc.sink)
+            return try await link.forward(call.forwarded(to: .leader), to: leader, answering: call.rpc.sink)
         }
-        let method = call.method
         let forwarded = ForwardedCall(
             request: idempotentRequest,
             streaming: .unary,
@@ -355,7 +354,7 @@ package struct RoutingHandler: RPCHandler {
         do {
             try await withThrowingTaskGroup { group in
                 group.addTask(name: "call.forward") {
-                    try await forward(forwarded, method, to: leader, answering: buffer)
+                    try await link.forward(forwarded, to: leader, answering: buffer)
                 }
                 group.addTask(name: "call.watch") {
                     var pause: Duration = .milliseconds(100)
@@ -378,17 +377,6 @@ package struct RoutingHandler: RPCHandler {
             return call.rpc.sink.reply(bytes)
         }
         if let bytes = buffer.bytes { call.rpc.sink.reply(bytes) }
-    }
-
-    private func forward(
-        _ call: ForwardedCall,
-        _ method: MethodDescriptor,
-        to node: NodeID,
-        answering sink: any RPCSink
-    ) async throws {
-        var call = call
-        call.request = try await authenticator.forwardable(call.request, method, to: node)
-        try await link.forward(call, to: node, answering: sink)
     }
 
     private func handleForwarded(_ call: RPCCall) async throws {

@@ -9,7 +9,7 @@ extension ClusterState {
     fileprivate static let jobsPerPart = 256
 
     /// Whether the state has so many jobs that its snapshot is written in parts.
-    var isLarge: Bool { has(.snapshotParts) && jobCount > Self.jobsPerPart }
+    var isLarge: Bool { jobCount > Self.jobsPerPart }
 
     init(snapshot bytes: [UInt8]) throws {
         guard var parts = PackedParts(reading: bytes), let rest = try parts.next(ClusterState.self) else {

@@ -49,16 +49,16 @@ struct LoggedCommand {
         command = unpacked
     }
 
-    /// Encodes the command, and compresses it if it exceeds an entry and `mayCompress` is set.
+    /// Encodes the command, and compresses it if it exceeds an entry.
     ///
     /// The result may still be too long.
     ///
     /// `reservedBytes` reserves bytes for data that is added to the command later.
-    func encoded(mayCompress: Bool = false, reservedBytes: Int = 0) throws -> [UInt8] {
+    func encoded(reservedBytes: Int = 0) throws -> [UInt8] {
         var bytes = [Self.version]
         var body = try StateCoding.encode(command)
         let isLong = Self.headerBytes + body.count + reservedBytes > RaftConfiguration.absoluteProposalByteLimit
-        if mayCompress, isLong, body.count + reservedBytes <= Self.commandByteLimit {
+        if isLong, body.count + reservedBytes <= Self.commandByteLimit {
             var parts = PackedParts()
             try parts.append(command)
             bytes = [Self.compressedVersion]

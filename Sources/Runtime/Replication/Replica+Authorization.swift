@@ -11,19 +11,16 @@ extension Replica {
     }
 
     /// Whether a node gets the whole log, as far as this member knows.
-    ///
-    /// Until workers have views, that is true for every node without an owner.
     package func isFullReplica(_ other: NodeID) -> Bool {
         let record = state.node(other)
         guard record?.owner == nil else { return false }
-        guard state.has(.workerViews) else { return true }
         return record.map { membership.contains(RaftMemberID(rawValue: $0.member)) } ?? false
     }
 
-    /// Whether a feature may be used, checked without copying the state.
+    /// Whether every node runs this release, checked without copying the state.
     ///
     /// A caller that held a copy would force copy-on-write of the tables at the next change.
-    package func mayUse(_ feature: StateFeature) -> Bool { state.mayUse(feature) }
+    package var hasNewestFormat: Bool { state.hasNewestFormat }
 
     /// Refuses an operation whose signature was already used, without copying the state.
     package func requireNotReplayed(_ request: UserRequest) throws(Refusal) { try state.requireNotReplayed(request) }
@@ -39,7 +36,7 @@ extension Replica {
         role: NodeRole
     ) throws(Refusal) -> RaftLogPosition? {
         guard node.isLeader, !isView else { return nil }
-        let isTrusted = !state.mayUse(.attributedCommands) || isVoter(other)
+        let isTrusted = !state.attributesCommands || isVoter(other)
         let admitted = isTrusted ? proposals : try attributed(proposals, to: other, site, role)
         return try? appendForwarded(admitted)
     }

@@ -118,7 +118,7 @@ extension Replica {
     func updateTimeouts() {
         let clusterTimeout = state.sites.electionTimeout
         var timeout = max(clusterTimeout.longer, backedOffElectionTimeout)
-        if node.leader != nil, state.has(.workerViews) {
+        if node.leader != nil {
             timeout = max(timeout, leaderSilenceLimit.timeout(nodeCount: state.nodeCount, in: node.term, at: clock()))
         }
         node.extendTimeouts(ownTimeout: timeout, commonTimeout: clusterTimeout.shorter)

@@ -74,16 +74,14 @@ extension Replica {
     }
 
     private func entry(of command: Command, number: UInt64, reservedBytes: Int = 0) throws -> [UInt8] {
-        let mayCompress = state.mayUse(.compressedEntries)
         let logged = LoggedCommand(proposer: member, number: number, command: command)
-        let bytes = try logged.encoded(mayCompress: mayCompress, reservedBytes: reservedBytes)
+        let bytes = try logged.encoded(reservedBytes: reservedBytes)
         guard bytes.count + reservedBytes > raft.proposalByteLimit else { return bytes }
-        let limit = mayCompress ? "4 MiB, and 1 MiB when compressed" : "1 MiB until all nodes are upgraded"
         throw Refusal(
             .invalid,
-            "The request is too large for one entry of the cluster's log, which holds \(limit). Put long "
-                + "scripts and texts into files that `files` names with `from`, make similar jobs an array, or split "
-                + "the workflow."
+            "The request is too large for one entry of the cluster's log, which holds 4 MiB, and 1 MiB when "
+                + "compressed. Put long scripts and texts into files that `files` names with `from`, make similar jobs "
+                + "an array, or split the workflow."
         )
     }
 
@@ -143,9 +141,9 @@ extension Replica {
         }
     }
 
-    /// Packs several commands into shared log entries, if every member supports that format.
+    /// Packs several commands into shared log entries.
     private func entries(of commands: [[UInt8]]) -> [[UInt8]] {
-        commands.count > 1 && state.has(.sharedEntries) ? SharedEntry.pack(commands) : commands
+        commands.count > 1 ? SharedEntry.pack(commands) : commands
     }
 
     private func append(

@@ -37,10 +37,9 @@ extension Replica {
 
     /// A problem message if the newest snapshot is larger than other members accept.
     package var snapshotProblem: String? {
-        let byteLimit = min(raft.snapshotByteLimit, state.mayUse(.workerViews) ? .max : StoredSnapshot.singleRowLimit)
-        guard snapshotSchedule.byteCount.last > byteLimit else { return nil }
+        guard snapshotSchedule.byteCount.last > raft.snapshotByteLimit else { return nil }
         let size = ByteCount.bytes(Int64(snapshotSchedule.byteCount.last))
-        let limit = ByteCount.bytes(Int64(byteLimit))
+        let limit = ByteCount.bytes(Int64(raft.snapshotByteLimit))
         return "The snapshot of the cluster's state takes \(size), and nodes accept at most \(limit): a new or lagging "
             + "node cannot catch up. Cancel waiting jobs, or lower limits.endedJobs."
     }
@@ -104,7 +103,7 @@ extension Replica {
             try await history.write()
             await writeRecords()
             var stored = ReplicaDisk.storedSnapshot(snapshot)
-            if state.has(.workerViews) { stored.partByteLimit = ReplicaDisk.snapshotPartBytes }
+            stored.partByteLimit = ReplicaDisk.snapshotPartBytes
             try await store.save(stored, keeping: keepsNothing ? 0 : ReplicaDisk.keptEntries)
             _ = node.compact(to: snapshot, keeping: keepsNothing ? 0 : ReplicaDisk.keptBytes)
             snapshotSchedule.noteSaved(snapshot, replacing: logBytes)

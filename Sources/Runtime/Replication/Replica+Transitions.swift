@@ -17,12 +17,12 @@ extension Replica {
     /// A member that was away when it was removed never receives that entry.
     package var mayBeOutsideGroup: Bool {
         guard !isView, !node.isLeader, node.membership.voters != [member] else { return false }
-        return awaitsView || isRaftSilent && (node.leader == nil || state.has(.workerViews))
+        return awaitsView || isRaftSilent
     }
 
     /// Whether the log shows that this node is in the cluster but not in the Raft group.
     var awaitsView: Bool {
-        viewSource != nil && !node.membership.contains(member) && state.has(.workerViews)
+        viewSource != nil && !node.membership.contains(member)
             && state.node(withMember: member.rawValue) != nil
     }
 

@@ -184,7 +184,7 @@ package actor Replica {
         guard haltReason == nil, !isClosed, !isErasingLog else { return }
         updateTimeouts()
         node.defersToOtherCandidates = state.sites.firstJoined != nil
-        node.mayQuiesce = state.has(.quiescence)
+        node.mayQuiesce = true
         while let ready = node.ready() {
             if !ready.immediateMessages.isEmpty { link.send(ready.immediateMessages) }
             // Heartbeats are sent inline. Applying may take long, so it runs in a task and does not block the caller.

@@ -26,7 +26,7 @@ extension StoredState {
 extension ClusterState {
     /// Whether the only member of a Raft group has workers; those that a recovery has left behind do not count.
     func hasWorkers(beside member: RaftMemberID) -> Bool {
-        guard has(.workerViews) else { return false }
+        guard !awaitsMigration else { return false }
         return nodes.contains { record in
             guard record.owner == nil, record.state != .left, record.member != member.rawValue else { return false }
             guard let recovery else { return true }

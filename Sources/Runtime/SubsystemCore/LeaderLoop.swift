@@ -70,7 +70,7 @@ package actor LeaderLoop: Service {
     }
 
     /// Runs every controller, due or not, after any pass that is in progress.
-    func runAllControllers() async {
+    package func runAllControllers() async {
         for index in slots.indices { (slots[index].isDue, slots[index].isCoolingDown) = (true, false) }
         await runDueControllers()
     }

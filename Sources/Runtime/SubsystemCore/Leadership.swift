@@ -163,7 +163,7 @@ package actor Leadership {
     /// Counts the live nodes, finds the overdue ones, and forgets the reports of nodes that are gone.
     private func scanNodes(of state: ClusterState, at moment: ContinuousClock.Instant) {
         let liveNodes = state.nodes.compactMap { $0.state.isLive ? $0.node : nil }
-        let newScale = ClusterScale(nodeCount: state.has(.workerViews) ? liveNodes.count : 0)
+        let newScale = ClusterScale(nodeCount: liveNodes.count)
         if newScale != scale {
             let kept = Set(liveNodes + [node])
             reports.keep(where: kept.contains)

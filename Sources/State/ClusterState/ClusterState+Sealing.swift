@@ -61,9 +61,6 @@ extension ClusterState {
     /// Whether new secrets are encrypted for the voters; once true, it stays true.
     package var encryptsSecrets: Bool { keys.areEncrypted }
 
-    /// Whether the private parts of new jobs are encrypted too.
-    package var encryptsSensitiveFields: Bool { encryptsSecrets && mayUse(.encryptedJobParts) }
-
     /// The checkpoint key with a number; nil when there is none any more.
     package func checkpointKey(_ number: UInt64) -> CheckpointKey? { keys.all.first { $0.number == number } }
 

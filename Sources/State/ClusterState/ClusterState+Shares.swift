@@ -23,7 +23,9 @@ extension ClusterState {
         case .setLicence(let name, .none, _, _): try requireUnused(licence: name)
         default: break
         }
-        if command.needsSchedulingNames, !has(.schedulingNames) { throw upgradeNeeded(to: command.safeVersion) }
+        if command.needsSchedulingNames, !has(.schedulingNames) {
+            throw upgradeNeeded(to: StateFeature.schedulingNames.version)
+        }
         try shares.apply(recordingMembers(of: command), usage: &jobTable.usage, audit: &auditLog)
         var acceptance = Acceptance()
         acceptance.changedNodes = nodes.map(\.node).filter { syncLabelsAndQueues($0) }

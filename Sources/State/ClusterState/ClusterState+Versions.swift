@@ -1,28 +1,30 @@
 import JobModel
 
-// Version checks for rolling upgrades, during which nodes run different releases.
+// A cluster is upgraded node by node from the last release, and with its agents stopped from an earlier one.
 extension ClusterState {
-    /// Whether the state's current version includes a feature.
+    /// Whether every node runs this release, so that its new features may be used.
+    package var hasNewestFormat: Bool { usableStateVersion >= Self.newestVersion }
+
+    /// Whether the state is from before the last release, and some live node has not registered since the upgrade.
     ///
-    /// Use this, not `mayUse`, while applying a command.
+    /// Agents do nothing else meanwhile, so only the state's own rules know the formats before the last release's.
+    package var awaitsMigration: Bool { nodeCount > 0 && version < StateVersion.lastRelease }
+
+    /// Whether a command can name the node that it comes from; a registration that ends a migration may not.
+    package var attributesCommands: Bool { StateFeature.attributedCommands.exists(in: usableStateVersion) }
+
+    /// The live nodes that have not registered with a state format.
+    package func nodes(before format: Int) -> [NodeRecord] { members.filter { $0.state.isLive && $0.speaks < format } }
+
+    /// Whether the state's current version includes a feature, for the rules that apply or replay a command.
     package func has(_ feature: StateFeature) -> Bool { feature.exists(in: version) }
-
-    /// Whether an agent may begin to use a feature: the state has it, or there is no other node to wait for.
-    package func mayUse(_ feature: StateFeature) -> Bool { setsOwnVersion || has(feature) }
-
-    /// The command that raises a single-node cluster's version to include a feature; nil if none is needed.
-    package func versionRaise(for feature: StateFeature) -> Command? {
-        guard setsOwnVersion, !has(feature) else { return nil }
-        let raises: [Command] = [.flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.raiseToVersion12)]
-        return raises.first { feature.exists(in: $0.requiredVersion) }
-    }
 
     /// Why a command must not enter the log yet; nil if every live node would decode and apply it as this release does.
     ///
     /// The proposing agent checks this, because the leader may be too old to decode the command. The version never
     /// falls, so a lagging replica may refuse a safe command, but never accepts an unsafe one.
     package func versionRefusal(to command: Command) -> Refusal? {
-        versionRefusal(toVersion: command.content.safeVersion)
+        versionRefusal(toVersion: command.content.requiredVersion)
     }
 
     /// A refusal that names the nodes to upgrade before a version can be used; nil if there are none.
@@ -34,18 +36,10 @@ extension ClusterState {
     ///
     /// Earlier releases did this only while there was no node record, and replaying their logs must give the same
     /// state.
-    var setsOwnVersion: Bool { isSingleNode && (nodes.isEmpty || version >= StateVersion.initial) }
-
-    /// The version that a node of this release registers with.
-    ///
-    /// A registration raises the cluster's version. A single node therefore registers an older one, so that earlier
-    /// releases can still join, unless a submission has raised its format: its jobs need the newest rules.
-    package var versionToRegister: Int {
-        isSingleNode && !has(.jobMeasurements) ? max(version, StateVersion.initial) : Self.newestVersion
-    }
+    var setsOwnVersion: Bool { isSingleNode && (nodes.isEmpty || version >= StateVersion.firstRaisedWithNode) }
 
     func upgradeNeeded(to needed: Int) -> Refusal {
-        let olderNodes = members.filter { $0.state.isLive && $0.speaks < needed }
+        let olderNodes = nodes(before: needed)
         let listedNodes = olderNodes.prefix(5).map { "\($0.node) (\($0.version))" }.joined(separator: ", ")
         let nodeList =
             switch olderNodes.count {
@@ -70,7 +64,4 @@ extension ClusterState {
         let isUpgrade = members.contains { $0.state.isLive && $0.version != old.version }
         if isUpgrade { keepReadsOfMembers(at: time, into: &acceptance) }
     }
-
-    /// Whether all nodes support keeping a job queued while an external problem blocks its restore.
-    package var retriesBlockedRestores: Bool { context.retriesBlockedRestores }
 }

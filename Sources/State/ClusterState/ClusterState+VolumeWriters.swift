@@ -21,7 +21,7 @@ extension ClusterState {
                     "'\(other.specification.name)' writes it too. Mount it read-only in one of them"
                 )
             }
-            if mayUse(.exclusiveVolumes) { admitted.volumes[index].isExclusive = true }
+            admitted.volumes[index].isExclusive = true
         }
         return admitted
     }

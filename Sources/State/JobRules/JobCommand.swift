@@ -105,11 +105,6 @@ package enum JobCommand: SubsystemCommand {
         }
     }
 
-    package var safeVersion: Int {
-        guard case .submit(let submission) = self else { return requiredVersion }
-        return max(requiredVersion, submission.specification.safeVersion)
-    }
-
     package var time: Timestamp? {
         switch self {
         case .requestCancel(_, _, _, let time), .waiting(_, _, let time, _), .assign(_, _, _, let time, _),

@@ -39,15 +39,6 @@ package enum NodeCommand: SubsystemCommand {
         }
     }
 
-    package var safeVersion: Int {
-        // An agent of state format 6 would drop the page size, and could place a checkpoint on a node that cannot
-        // restore it.
-        if case .registerNode(let registration) = self, registration.platform?.largePageBytes != nil {
-            return max(StateFeature.pageSizes.version, requiredVersion)
-        }
-        return requiredVersion
-    }
-
     package var time: Timestamp? {
         switch self {
         case .nodeLost(_, _, let time), .cordon(_, _, let time), .drain(_, _, _, let time), .undrain(_, _, let time):
@@ -150,9 +141,6 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package func reduced(to version: Int) -> NodeRegistration {
         var reduced = self
         if !StateFeature.gpuDevices.exists(in: version) { reduced.gpuDevices = nil }
-        // In a single-node cluster, registering a GPU list raises the state format. So the node must declare support
-        // for that format.
-        if reduced.gpuDevices != nil { reduced.speaks = max(speaks, StateFeature.gpuDevices.version) }
         if !StateFeature.gpuModels.exists(in: version) { reduced.gpus = nil }
         if !StateFeature.pageSizes.exists(in: version) { reduced.platform?.largePageBytes = nil }
         if !StateFeature.nodePlatforms.exists(in: version) { reduced.platform = nil }

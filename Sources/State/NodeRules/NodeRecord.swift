@@ -1,5 +1,5 @@
 package import ClusterModel
-package import StateCore
+import StateCore
 
 /// A node's identity, resources and scheduling status.
 ///
@@ -106,9 +106,6 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     package func encode(to encoder: any Encoder) throws { try box.fields.encode(to: encoder) }
 
     package static func == (left: Self, right: Self) -> Bool { left.box === right.box || left.fields == right.fields }
-
-    /// Whether the node's agent has registered with a version that includes a feature.
-    package func supports(_ feature: StateFeature) -> Bool { feature.exists(in: speaks) }
 
     mutating func update(_ registration: NodeRegistration) {
         var updated = Fields(registration)

@@ -34,8 +34,6 @@ package enum ShareCommand: SubsystemCommand {
         return account.sharesWork != nil || account.quota.gpus != account.quota.gpus?.rounded() ? 10 : 9
     }
 
-    package var safeVersion: Int { needsSchedulingNames ? StateFeature.schedulingNames.version : requiredVersion }
-
     /// Whether it has a name that is valid only with ``StateFeature/schedulingNames``.
     package var needsSchedulingNames: Bool {
         let names: [String] =

@@ -1,11 +1,8 @@
-/// A behaviour that may be used only once every node knows the state version that introduced it.
+/// A rule of the state machine that holds only from a state version on, so that an old log replays as it was applied.
 ///
-/// Code checks for a feature by name, and only ``version`` has its number. A released number must never change, because
-/// replaying a stored log would then produce a different state. Commands and job keys need no entry here: they declare
-/// their own versions, as in ``SubsystemCommand/requiredVersion``.
+/// A released number must never change. Commands and job keys declare their own versions, as in
+/// ``SubsystemCommand/requiredVersion``. Code outside the state asks only whether all nodes run this release.
 package enum StateFeature: Sendable {
-    /// Checkpoints are replicated to other nodes.
-    case checkpointCopies
     /// A node registers the bridge network that it offers to jobs.
     case nodeNetworks
 
@@ -13,10 +10,6 @@ package enum StateFeature: Sendable {
     case migrations
     /// A node registers its kernel and CPU features.
     case nodePlatforms
-    /// A checkpoint may refer to the data of earlier ones.
-    case sharedCheckpointData
-    /// A node that is short of disk space releases old checkpoints.
-    case checkpointRelease
 
     /// A job waits and retries when something blocks its restore.
     case waitingRestores
@@ -29,27 +22,17 @@ package enum StateFeature: Sendable {
     case encryptedSecrets
     /// Sites have settings, partition timeouts and relays.
     case sites
-    /// The election timeout adapts to the round trips between voters.
-    case adaptiveElectionTimeout
 
     /// Arrays, workflows and schedules react to the changes of their jobs.
     case parentJobs
     /// Run times and the usage of accounts are counted.
     case usageAccounting
-    /// Jobs can be held and paused.
-    case jobControl
     /// Ended jobs move to each agent's archive.
     case jobArchive
-    /// A large snapshot is written in parts.
-    case snapshotParts
     /// An idle cluster sends fewer heartbeats and lease requests.
     case quiescence
     /// A node registers the models of its GPUs.
     case gpuModels
-    /// Nodes fetch images from each other.
-    case peerImages
-    /// A checkpoint leaves out the folders that the container runtime masks.
-    case dumpsWithoutMaskedFolders
 
     /// Users' work can be hidden and isolated from other users.
     case privacy
@@ -77,33 +60,19 @@ package enum StateFeature: Sendable {
     case listsInStateSize
     /// A delayed registration of a node that has already left the cluster is ignored.
     case finalDepartures
-    /// A container's exit can be reported as caused by its node's shutdown.
-    case shutdownExits
     /// A node registers each GPU, and the leader chooses among them.
     case gpuDevices
-    /// Users are notified of their idle GPUs.
-    case idleGPUNotices
     /// The outages of sites are recorded.
     case siteOutages
-    /// A long log entry is compressed.
-    case compressedEntries
-    /// One log entry holds several commands.
-    case sharedEntries
-    /// Before a machine is stopped, the leader copies the job output that could not be stored at its destination.
-    case keptOutputTransfer
 
     /// The work of disabled users, revoked users and former members of accounts is locked.
     case accessLocks
     /// Keys and invitations record the credential that created them, and are revoked with it.
     case credentialOrigins
-    /// A read-only key sees only its user's work.
-    case limitedReadKeys
     /// A new user cannot get a name that still has a grant on a dataset.
     case reservedGranteeNames
     /// A removed dataset keeps its grants, so that its readers can still read their jobs' logs.
     case grantsAfterRemoval
-    /// Refused requests and reads of other users' data have their own audit command.
-    case requestAudit
     /// A volume can be limited to one writer.
     case exclusiveVolumes
     /// Removing the last node of a volume storage that still holds volumes must be forced.
@@ -115,16 +84,12 @@ package enum StateFeature: Sendable {
     case restoreAttemptLimit
     /// A restore rolls the job's mounted files back.
     case fileRollback
-    /// A migration carries file locks and SQLite databases, and reports the time spent waiting for pages.
-    case lockMigration
     /// A sleeping instance is woken to receive its stop signal.
     case wakeToStop
     /// A service's history says why an instance was replaced, and that a failed update has no fallback.
     case detailedServiceEvents
     /// A node reports its public addresses.
     case publicAddresses
-    /// An upload is copied to other voters before its job is submitted.
-    case earlyUploadReplicas
     /// Isolated array tasks that reuse a container share its IP address, and are leased to nodes in batches.
     case addressLeases
     /// Whole arrays and workflows, scheduled runs and dependent jobs get admitted deadlines on the existing nodes.
@@ -135,8 +100,6 @@ package enum StateFeature: Sendable {
     case activeRunCounts
     /// Nodes report the progress and the peak usage of jobs.
     case jobMeasurements
-    /// A container with the node's programs may mount its own `/etc/passwd`, which an older agent could not restore.
-    case userDatabases
     /// Only voters and standbys have the log, and every other node has a view of the state.
     case workerViews
     /// A version of a dataset records whether it holds an image.
@@ -151,16 +114,10 @@ package enum StateFeature: Sendable {
     case stacks
     /// Audit entries have a typed action, object and account.
     case activities
-    /// The token of an invitation is extended when it is used.
-    case renewableTokens
-    /// The program of a failed call can leave a message for its caller.
-    case failureMessages
     /// An OOM kill of any process fails all work that ends.
     case defaultFailOnOOM
     /// A job counts its restarts, and records which attempt may have run.
     case startCounts
-    /// A job's end says that its files are kept, and optional outputs and incomplete dataset versions are marked.
-    case keptFiles
 
     /// Nodes make and keep backups at the leader's request.
     case backups
@@ -186,39 +143,23 @@ package enum StateFeature: Sendable {
     /// The state version that introduced the feature.
     package var version: Int {
         switch self {
-        case .checkpointCopies: 4
         case .nodeNetworks: 5
-        case .migrations, .nodePlatforms, .sharedCheckpointData, .checkpointRelease: 6
+        case .migrations, .nodePlatforms: 6
         case .waitingRestores, .pageSizes: 7
-        case .attributedCommands, .encryptedSecrets, .sites, .adaptiveElectionTimeout: 8
-        case .parentJobs, .usageAccounting, .jobControl, .jobArchive, .snapshotParts, .quiescence, .gpuModels,
-            .peerImages, .dumpsWithoutMaskedFolders:
-            9
+        case .attributedCommands, .encryptedSecrets, .sites: 8
+        case .parentJobs, .usageAccounting, .jobArchive, .quiescence, .gpuModels: 9
         case .privacy, .encryptedJobParts, .storedReasons, .jobNumbers, .extendedDependencies, .extendedSchedules,
             .startTimeouts, .usageIntervals, .checkedAssignments, .drainsByNode, .listsInStateSize, .finalDepartures,
-            .shutdownExits, .gpuDevices, .idleGPUNotices, .siteOutages, .compressedEntries, .sharedEntries,
-            .keptOutputTransfer:
+            .gpuDevices, .siteOutages:
             10
-        case .workerViews, .userDatabases: 11
-        case .jobMeasurements, .addressLeases: 11
-        case .accessLocks, .credentialOrigins, .limitedReadKeys, .reservedGranteeNames, .grantsAfterRemoval,
-            .requestAudit, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,
-            .fileRollback, .lockMigration, .wakeToStop, .detailedServiceEvents, .publicAddresses, .earlyUploadReplicas,
-            .sharedDeadlines:
+        case .workerViews, .jobMeasurements, .addressLeases, .accessLocks, .credentialOrigins, .reservedGranteeNames,
+            .grantsAfterRemoval, .exclusiveVolumes, .volumeDepartureCheck, .checkpointAdoption, .restoreAttemptLimit,
+            .fileRollback, .wakeToStop, .detailedServiceEvents, .publicAddresses, .sharedDeadlines, .activeRunCounts,
+            .workEstimates, .stableAddresses, .sleepCancellation, .replacedVersions, .imageFacts, .stacks, .activities:
             11
-        case .activeRunCounts, .workEstimates: 11
-        case .stableAddresses, .sleepCancellation, .replacedVersions: 11
-        case .imageFacts: 11
-        case .stacks: 11
-        case .defaultFailOnOOM, .startCounts: 12
-        case .imageVolumes, .backups, .completeWithdrawals: 12
-        case .activities: 11
-        case .renewableTokens, .failureMessages: 11
-        case .keptCheckpoints: 12
-        case .keptFiles: 12
-        case .outputCopies, .lostData: 12
-        case .trash, .protectedRollbacks, .schedulingNames: 12
-        case .resultDoubts: 12
+        case .defaultFailOnOOM, .startCounts, .imageVolumes, .backups, .completeWithdrawals, .keptCheckpoints,
+            .outputCopies, .lostData, .trash, .protectedRollbacks, .schedulingNames, .resultDoubts:
+            12
         }
     }
 

@@ -4,10 +4,10 @@ package import ClusterModel
 package enum StateVersion {
     /// The newest state format that this program supports.
     package static let newest = 12
-    /// The state format that a single node starts with.
-    ///
-    /// Agents of release 0.4.0 and later can join that node until it uses a newer feature.
-    package static let initial = 9
+    /// The state format of the last release, whose agents can be in one cluster with this program.
+    package static let lastRelease = 11
+    /// The first state format in which a single node that has registered raises the format by a command.
+    package static let firstRaisedWithNode = 9
     /// The first version that supported more than one node.
     package static let oldest = 2
     /// The first state format to which a single-node cluster upgrades by itself when a command requires that format.
@@ -27,17 +27,6 @@ package protocol SubsystemCommand: Sendable, Codable, Equatable {
     /// must never change, or replaying a stored log would produce a different state.
     var requiredVersion: Int { get }
 
-    /// The oldest state format in which all agents decode this command completely and apply it identically.
-    ///
-    /// It is at least ``requiredVersion``. It is checked only before a command enters the log, so it can correct a
-    /// released ``requiredVersion`` that is too low.
-    var safeVersion: Int { get }
-
     /// When the command was created; nil if it has no timestamp.
     var time: Timestamp? { get }
-}
-
-extension SubsystemCommand {
-    /// Defaults to the required version.
-    package var safeVersion: Int { requiredVersion }
 }

@@ -143,8 +143,7 @@ extension AgentProgram {
             ),
             spaceLimit: configuration.checkpoints.spaceLimit,
             keys: { await replica.state.checkpointKeys },
-            openKey: { try await secrets.checkpointKey(of: $0, for: $1) },
-            sharesData: { await replica.state.mayUse(.sharedCheckpointData) }
+            openKey: { try await secrets.checkpointKey(of: $0, for: $1) }
         )
     }
 

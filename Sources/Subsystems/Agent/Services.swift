@@ -85,8 +85,6 @@ struct MaintenanceService: Service {
         } catch {
             logger.warning("maintenance.failed", metadata: ["error": "\(error)"])
         }
-        // Release 0.5.0 cannot read packed logs, and a node may be rolled back to it until the state format rises.
-        guard await replica.state.mayUse(.workerViews) else { return }
         do { try await packLogs() } catch { logger.warning("maintenance.failed", metadata: ["error": "\(error)"]) }
     }
 

@@ -114,7 +114,6 @@ struct SystemAgent: Sendable {
             datasets: fileServices.content,
             mirroring: mirroring,
             awsRelay: AWSRelay(configuration, cluster: base.settings.nodeInfo.cluster),
-            clusterVersion: { [replica = base.replica] in await replica.state.usableStateVersion },
             logger: base.logger
         )
         fileServices.content.eraseOtherCopies(with: host)
@@ -311,6 +310,7 @@ struct SystemAgent: Sendable {
         }
         let isMember = try await assembly.departure.runUnlessRemoved {
             try await assembly.cluster.joinAndCatchUp(within: configuration.cluster.partitionTimeout)
+            try await FormatMigration(of: assembly.cluster).run()
             if base.settings.nodeInfo.owner == nil { await assembly.network.prepare() }
             try await assembly.controller.adoptContainers()
         }

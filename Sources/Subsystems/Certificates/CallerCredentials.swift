@@ -45,21 +45,19 @@ package struct CallerCredentials: Sendable {
     /// The limits and origins that new keys inherit from the caller's credential.
     package func grant(of call: RPCCall, at time: Timestamp) async throws -> Grant {
         let (own, authority) = try certificate(of: call)
-        // Set `authenticated` only if all agents support it, because older agents would store the key without it.
-        let storesOrigins = await replica.state.has(.credentialOrigins)
         guard own.isSelfIssued else {
             let issuer = authority.map { [UserKey.Origin.authority(fingerprint: $0.fingerprintDigits)] } ?? []
             return Grant(
                 expires: own.notAfter,
                 limit: own.notAfter,
                 origins: [UserKey.Origin(serial: own.serial)] + issuer,
-                authenticated: storesOrigins ? try own.summary.issuedAt : nil
+                authenticated: try own.summary.issuedAt
             )
         }
         let hash = own.keyHash
         if let key = await replica.users.key(hash: hash, at: time), key.user.rawValue == call.peer.commonName {
             let origins = key.origins + (key.kind == .token ? [.token(id: key.id)] : [])
-            let authenticationTime = storesOrigins ? key.authenticated ?? key.created : nil
+            let authenticationTime = key.authenticated ?? key.created
             return Grant(
                 expires: key.expires,
                 limit: key.grantLimit,
@@ -71,7 +69,7 @@ package struct CallerCredentials: Sendable {
         guard let key = tokens.first(where: { $0.hash == hash && $0.user.rawValue == call.peer.commonName }) else {
             throw RPCServer.credentialEnded
         }
-        let authenticationTime = storesOrigins ? key.authenticated ?? key.created : nil
+        let authenticationTime = key.authenticated ?? key.created
         return Grant(
             expires: key.expires,
             limit: key.expires,

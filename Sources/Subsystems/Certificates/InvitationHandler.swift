@@ -32,7 +32,7 @@ struct InvitationHandler: Sendable {
         // If this is a repeated request, the invitation already exists, even after a change of leader.
         if await replica.state.invitations[id]?.keyHash != request.keyHash {
             var invitation = try await validatedInvitation(request, by: UserID(rawValue: call.peer.commonName))
-            invitation.origins = await storedNames(of: credential?.origins ?? [])
+            invitation.origins = (credential?.origins ?? []).map(\.name)
             try await certifier.commitIfNew(.invitation(.createInvitation(invitation))) { $0.invitations[id] != nil }
         }
         let state = await replica.state
@@ -62,16 +62,6 @@ struct InvitationHandler: Sendable {
                 )
             }
         }
-    }
-
-    /// The names of the credentials whose revocation also revokes an invitation; nil if the state format lacks them.
-    ///
-    /// A single-node cluster upgrades its state format to store them only if one is a token. Otherwise it keeps the old
-    /// format, so that agents of older releases can still be invited.
-    private func storedNames(of origins: [UserKey.Origin]) async -> [String]? {
-        let state = await replica.state
-        let mayRaiseVersion = origins.contains(where: \.isToken) && state.mayUse(.credentialOrigins)
-        return state.has(.credentialOrigins) || mayRaiseVersion ? origins.map(\.name) : nil
     }
 
     private func requireNew(_ name: UserID, invitedBy user: UserID, in state: ClusterState) throws {

@@ -37,8 +37,10 @@ package struct CallRouter: CallRouting {
 
     package func isUpToDate() async -> Bool { await replica.isUpToDate() }
 
-    package func require(version: Int) async throws {
-        if let refusal = await replica.state.versionRefusal(toVersion: version) { throw RPCFailure(refusal) }
+    package func requireNewestFormat() async throws {
+        if let refusal = await replica.state.versionRefusal(toVersion: ClusterState.newestVersion) {
+            throw RPCFailure(refusal)
+        }
     }
 
     package func isPartitioned(_ node: NodeID) async -> Bool {

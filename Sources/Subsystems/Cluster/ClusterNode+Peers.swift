@@ -54,18 +54,6 @@ extension ClusterNode: PeerDelegate {
                 "member \(request.member) is another node; remove the state folder of node \(node) and join again"
             )
         }
-        // A node that is too old to support `privacy` would turn that setting off by registering. It is refused here
-        // and not in the state machine, which must replay existing logs unchanged.
-        if !StateFeature.privacy.exists(in: request.supportedFormat),
-            await request.supportedFormat >= replica.state.version,
-            await replica.state.access.isEnforced(.privacy)
-        {
-            throw RPCFailure(
-                .conflict,
-                "node \(node) runs godwitd \(request.version), which cannot keep users' jobs private; install "
-                    + "\(productVersion) there"
-            )
-        }
         // Start a new node's loss timer now instead of at the start of the term, because its first lease request may be
         // late over a slow link.
         if await replica.state.node(node)?.state.isLive != true { _ = await leadership.renew(node) }
@@ -96,8 +84,8 @@ extension ClusterNode: PeerDelegate {
                 )
             )
         )
-        // Register this node again: now that it is not alone, it must report which state format it supports. If it is a
-        // gateway, it may also switch to an address that faces the joining node, and the reply must carry that address.
+        // Register this node again: a gateway may switch to an address that faces the joining node, and the reply must
+        // carry that address.
         await registrar.register()
         directory.learn(node, member: request.member, address: request.address, from: .joined)
         cache.withLock { $0.isAdmittingSecondMember = true }
@@ -140,7 +128,7 @@ extension ClusterNode: PeerDelegate {
         let member = RaftMemberID(rawValue: record.member)
         let isWanted = cache.withLock { cache in
             let size = cache.joiningMembers.union(group).subtracting([member]).count
-            guard replicaPlan.joinsWithLog(record, groupSize: size, in: state) else { return false }
+            guard replicaPlan.joinsWithLog(record, groupSize: size) else { return false }
             cache.joiningMembers.insert(member)
             return true
         }

@@ -24,7 +24,7 @@ package final class ClusterNode: Service {
     let localNode: LocalNodeInfo
     private let seeds: [PeerAddress]
     let replica: Replica
-    private let hub: ChangeHub
+    let hub: ChangeHub
     let leadership: Leadership
     /// This node's lease to run containers.
     let fence: LeaderFence
@@ -368,7 +368,7 @@ package final class ClusterNode: Service {
         cachedStatus.voters = status.membership.voters + status.membership.outgoingVoters
         let state = await replica.state
         cachedStatus.hasView = status.isView
-        cachedStatus.group = state.has(.workerViews) ? status.membership : nil
+        cachedStatus.group = status.membership
         cachedStatus.recoveredAt = state.recovery?.time ?? .epoch
         let records = state.nodes
         cache.withLock { cache in

@@ -108,7 +108,7 @@ package final class DepartureService: Service {
             )
         }
         let successors = others.filter {
-            clusterState.access.mayVote($0.node) && ($0.mayHoldLog || !clusterState.has(.workerViews))
+            clusterState.access.mayVote($0.node) && $0.mayHoldLog
         }
         guard await replica.isView || !successors.isEmpty else {
             throw RPCFailure(

@@ -33,7 +33,6 @@ struct LeaderAnnouncer: Sendable {
 
     private func silentWorkers() async -> [NodeID] {
         let state = await replica.state
-        guard state.has(.workerViews) else { return [] }
         let group = await replica.status.membership
         let unresponsive = await leadership.unresponsiveNodes(state)
         let records = state.members.filter { record in

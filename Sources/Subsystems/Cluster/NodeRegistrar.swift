@@ -167,12 +167,11 @@ package final class NodeRegistrar: Sendable {
             network: offer.network,
             platform: offer.platform,
             labels: offer.labels(isFull: isFull),
-            speaks: state.versionToRegister,
+            speaks: ClusterState.newestVersion,
             time: now()
         )
         registration.gpus = offer.gpus
-        // Before state format 10 the node assigns GPUs itself, from the devices that it found at startup.
-        if state.mayUse(.gpuDevices), let devices = offer.gpuDevices() {
+        if let devices = offer.gpuDevices() {
             registration.deviceCount = devices.count
             registration.gpuDevices = devices.isEmpty ? nil : devices
             registration.gpus = registration.gpuDevices?.map(\.kind)

@@ -25,7 +25,6 @@ struct StandbyReview: Sendable {
 
     /// The next change of the learners; `isVoterChangeDue` allows only additions, which go first.
     mutating func step(for members: [VoterMember], isVoterChangeDue: Bool, in view: LeaderView) -> LeaderStep? {
-        guard view.state.has(.workerViews) else { return nil }
         let moment = view.monotonicNow
         if baseline?.membership != view.group.membership {
             baseline = (view.group.membership, view.group.committed)

@@ -65,8 +65,8 @@ package struct CheckpointKeyController: LeaderController {
 }
 
 extension ClusterState {
-    /// Whether the cluster has or had several nodes, and its state format supports copies.
-    package var keepsCopies: Bool { has(.checkpointCopies) && (!isSingleNode || keyring != nil) }
+    /// Whether the cluster has or had several nodes.
+    package var keepsCopies: Bool { !isSingleNode || keyring != nil }
 
     /// Whether one of these jobs has a checkpoint.
     package func hasCheckpoints(ofAny jobs: [JobID]) -> Bool { jobs.contains { job($0)?.catalog.isEmpty == false } }

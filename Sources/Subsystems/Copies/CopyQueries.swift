@@ -53,7 +53,6 @@ struct CheckpointAccessQuery: StateQuery {
         }
         let allowedNodes = record?.checkpoint(generation).map { $0.holders + $0.wantedCopies } ?? []
         if allowedNodes.contains(caller) || record?.isReportable(by: caller) == true { return true }
-        return !state.mayUse(.attributedCommands)
-            || state.activeJobs(on: caller).contains { $0.node == caller && state.cloneSource(for: $0)?.job == job }
+        return state.activeJobs(on: caller).contains { $0.node == caller && state.cloneSource(for: $0)?.job == job }
     }
 }

@@ -12,8 +12,6 @@ package struct SystemCheckpointStore: CheckpointStore {
     /// Bytes that all checkpoints together may take.
     private let spaceLimit: ByteCount
     private let keys: JobKeyProvider
-    /// Whether every node can read checkpoints that share data with earlier ones.
-    private let sharesData: @Sendable () async -> Bool
 
     /// The space limit for accepting other nodes' checkpoints; the rest of `spaceLimit` is reserved for this node's own
     /// checkpoints.
@@ -23,10 +21,8 @@ package struct SystemCheckpointStore: CheckpointStore {
         store: ImageStore,
         spaceLimit: ByteCount,
         keys: @escaping @Sendable () async -> [CheckpointKey] = { [] },
-        openKey: @escaping @Sendable (JobID, KeyUse) async throws -> CheckpointKey? = { _, _ in nil },
-        sharesData: @escaping @Sendable () async -> Bool = { true }
+        openKey: @escaping @Sendable (JobID, KeyUse) async throws -> CheckpointKey? = { _, _ in nil }
     ) {
-        self.sharesData = sharesData
         disk = CheckpointDisk(folder: store.folder)
         self.store = store
         self.spaceLimit = spaceLimit
@@ -61,7 +57,7 @@ package struct SystemCheckpointStore: CheckpointStore {
             layerArchive: hasLayer ? folders.layer : nil
         )
         return try await keys.withKey(request.job, .writing) {
-            try await store.store(source, sharing: await sharesData(), onGrowing: onGrowing)
+            try await store.store(source, sharing: true, onGrowing: onGrowing)
         }
     }
 

@@ -132,7 +132,7 @@ extension FileService {
         pinned: PinnedImage?,
         _ notFound: ContainerError
     ) async throws -> PreparedImage {
-        guard let images = nodeFiles?.images, await replica.state.mayUse(.peerImages) else { throw notFound }
+        guard let images = nodeFiles?.images else { throw notFound }
         // Another node may offer the image of another step, which only a pin would reveal.
         guard job.specification.steps == nil || pinned != nil else { throw notFound }
         // A cluster member unpacks as root, so it never takes an image from a user-owned node.

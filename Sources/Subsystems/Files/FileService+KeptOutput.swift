@@ -125,8 +125,7 @@ extension FileService {
         guard request.all || Set(jobs.map(\.specification.name)).count == jobs.count else {
             throw RPCFailure(.conflict, "several jobs of this name keep checkpoints; name one by its ID")
         }
-        try await replica.enableTrash()
-        let hasTrash = await replica.state.has(.trash)
+        let hasTrash = await replica.state.hasNewestFormat
         func remove(_ outputs: [WireKeptOutput]) async throws {
             // One name must not remove the files of one job and the checkpoint of another.
             jobs.removeAll { job in

@@ -29,7 +29,6 @@ extension FileService {
     }
 
     private func replicate(_ digest: String, of owner: UserID, to voters: [NodeRecord]) async throws {
-        guard voters.allSatisfy({ $0.supports(.earlyUploadReplicas) }) else { return }
         var request = WireFileFetchRequest(digest, of: owner)
         request.replicate = true
         request.isLimited = store[shareOf: owner] != nil
@@ -72,7 +71,7 @@ extension FileService {
     func recover(_ digest: String, of owner: UserID) async {
         guard !store.entry(digest, of: owner).hasContent else { return }
         let request = WireFileFetchRequest(digest, of: owner)
-        let voters = await otherVoters().filter { $0.state == .active && $0.supports(.earlyUploadReplicas) }
+        let voters = await otherVoters().filter { $0.state == .active }
         let found = await holders(among: voters.map(\.node)) {
             _ = try await self.link.call(.fileFind, request, on: $0)
         }

@@ -101,7 +101,7 @@ extension FileService {
         guard let previous = placement.previous else { return }
         if isReported { await recordEvent(job.id, .resultMovedAside(to: "\(destination.appending(previous))")) }
         // Nobody would have the key to a bucket in seven days, so objects are left to its lifecycle rules.
-        guard placement.isDisposable, case .folder(let root) = destination, await replica.state.has(.trash) else {
+        guard placement.isDisposable, case .folder(let root) = destination, await replica.state.hasNewestFormat else {
             return
         }
         let result = ReplacedResult(

@@ -239,7 +239,6 @@ extension Method<WireImageOfferRequest, WireImageOfferReply> {
         routing: .local,
         permission: .node,
         on: .assignedJob,
-        minimumFormat: 9,
         lineage: .field(\.lineage),
         isLongRunning: { _ in true },
         timeout: { .seconds($0.step == .look ? 8 : 3600) }

@@ -98,15 +98,6 @@ extension JobEvent {
         )
     }
 
-    static func restoreDelayed(_ generation: CheckpointGeneration, _ code: Reason.Code, _ problem: String) -> Self {
-        Self(
-            .warned,
-            reason: Reason(code),
-            "Checkpoint \(generation) cannot be restored yet: \(problem). It is tried again until that works or the job "
-                + "is cancelled."
-        )
-    }
-
     static func cloned(from source: JobID, generation: CheckpointGeneration) -> Self {
         Self(.transferred, code: "cloned", "Started from checkpoint \(generation) of \(source).")
     }

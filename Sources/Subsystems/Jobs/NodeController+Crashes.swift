@@ -21,7 +21,7 @@ extension NodeController {
             logger.error("agent.crashed", metadata: ["job": "\(job)"])
             let state = await newestState
             let command = Command.job(.quarantine(job: job, node: node, time: now()))
-            guard state.job(job)?.mayBeQuarantined(by: node) == true, state.versionRefusal(to: command) == nil else {
+            guard state.job(job)?.mayBeQuarantined(by: node) == true else {
                 continue
             }
             // Kill the containers first, because the quarantine releases the job's volumes and address.

@@ -69,8 +69,6 @@ package struct NodeControllerSettings: Sendable {
     var restoreLimits = RestoreLimits()
     /// The delays between attempts of a failed log write.
     var writeRetry = Backoff(first: .milliseconds(200), maximum: .seconds(10))
-    /// The delays between attempts of a restore that is temporarily blocked.
-    var restoreRetry = Backoff(first: .seconds(1), maximum: .seconds(60))
     /// The delay before a failed stop is retried.
     var stopRetry: Duration = .seconds(2)
     /// How long a stopping agent waits for the checkpoints that it has aborted.

@@ -153,7 +153,7 @@ package actor StartEstimator: Service {
     /// Runs admission control for the deadline of a whole array or workflow; nil if the first job has none.
     package func sharedVerdict(on submissions: [Submission]) async -> AdmissionSummary? {
         let state = await replica.state
-        guard submissions.first?.specification.objective != nil, state.mayUse(.sharedDeadlines) else { return nil }
+        guard submissions.first?.specification.objective != nil else { return nil }
         let admission = SharedAdmission(state: state, suspects: suspects, now: now())
         return await Self.inBackground { admission.verdict(onSubmitting: submissions) }
     }

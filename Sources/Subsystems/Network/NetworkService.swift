@@ -196,9 +196,7 @@ package actor NetworkService: Service {
         var report = NetworkReport(node: context.nodeInfo.node, site: context.nodeInfo.site, underlay: address)
         let limits = NetworkReport.limits
         report.isReady = isReady
-        if state.has(.publicAddresses) {
-            report.setPublicAddresses(among: Machine.addresses().compactMap { IPAddress($0) })
-        }
+        report.setPublicAddresses(among: Machine.addresses().compactMap { IPAddress($0) })
         report.problems = problems.prefix(limits.count).map { String($0.unicodeScalars.prefix(limits.length)) }
         let known = state.network.attachment(of: report.node)?.report
         guard report != known else { return reportProblem = nil }

@@ -45,7 +45,6 @@ struct AuditHandler: Sendable {
         // The state machine validates the range. This check only keeps the conversion to `Int64` from trapping.
         let retention = Duration.seconds((0...1e10).contains(seconds) ? Int64(seconds) : 0)
         let user = UserID(rawValue: call.peer.commonName)
-        try await replica.enableTrash()
         let outcome = try await replica.propose(.access(.setRecordRetention(retention, by: user, time: now())))
         if let refusal = outcome.refusal { throw RPCFailure(refusal) }
         var reply = WireRecordRetentionReply()

@@ -31,10 +31,6 @@ actor RecordService: Service {
     private var expiredDay: Int64?
 
     private static let unsuccessfulPassLimit = 30
-    /// With fewer voters than this, all learners fetch records, so that no single node has the only complete copy.
-    ///
-    /// Once workers have views, the learners are standbys and always do.
-    private static let sufficientVoters = 3
 
     init(replica: Replica, link: any PeerLink, logger: Logger, now: @escaping @Sendable () -> Timestamp) {
         self.replica = replica
@@ -85,9 +81,6 @@ actor RecordService: Service {
         let state = await replica.state
         let group = await replica.status
         let voters = group.membership.voters
-        guard state.has(.workerViews) || voters.contains(group.member) || voters.count < Self.sufficientVoters else {
-            return
-        }
         let otherVoters = voters.filter { $0 != group.member }.compactMap { state.node(withMember: $0.rawValue)?.node }
         var unavailableRecords = RecordPage()
         var failure: (any Error)?
@@ -151,12 +144,7 @@ actor RecordService: Service {
         request.series = series.rawValue
         request.first = range.lowerBound
         request.beyond = range.upperBound
-        do {
-            let reply = try await link.call(.recordFetch, request, on: voter)
-            return reply.page.isEmpty ? nil : try RecordPage(packed: Array(reply.page))
-        } catch let failure as RPCFailure where failure.code == .unimplemented {
-            // A voter that runs release 0.4.0 keeps no records.
-            return nil
-        }
+        let reply = try await link.call(.recordFetch, request, on: voter)
+        return reply.page.isEmpty ? nil : try RecordPage(packed: Array(reply.page))
     }
 }

@@ -128,25 +128,11 @@ package final class RequestAuditor: CallAuditing, Service {
         }
         guard !batch.isEmpty else { return }
         do {
-            let outcomes = try await replica.propose(commands(for: batch))
+            let outcomes = try await replica.propose([.user(.recordRequests(batch, node: node))])
             if outcomes.contains(where: { $0.refusal != nil }) { batch.forEach(logUnstored) }
             limiter.withLock { $0.pending.removeFirst(batch.count) }
         } catch {
             logger.debug("audit.entries.delayed", metadata: ["error": "\(error)"])
-        }
-    }
-
-    /// The commands that store a batch in the current state format.
-    ///
-    /// Auditing a request must not upgrade the format, because older agents could then no longer join.
-    private func commands(for batch: [AuditedRequest]) async -> [Command] {
-        guard await !replica.state.has(.requestAudit) else { return [.user(.recordRequests(batch, node: node))] }
-        // In the older format, a non-voter may write audit entries only under its own name.
-        let votes = await replica.isVoter(node)
-        return batch.map { note in
-            let author = votes ? note.user.rawValue : "node:\(node)"
-            let what = votes ? note.what : "User \(note.user): \(note.what)"
-            return .trust(.auditEntry(by: author, what: what, time: note.time, reason: Reason(note.kind.code)))
         }
     }
 

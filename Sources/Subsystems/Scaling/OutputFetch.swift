@@ -86,19 +86,16 @@ struct OutputFetch: Sendable {
         let request = WireOutputFetchRequest.with { $0.sinceUnixSeconds = since.seconds }
         let timeoutError = RPCFailure(.unavailable, "its output was not fetched within \(Self.timeLimit.text)")
         try await withTimeout(Self.timeLimit, throwing: timeoutError) {
-            var leftBehindReason: String?
             var isRestricted = false
-            if await dependencies.replica.state.has(.keptOutputTransfer) {
-                leftBehindReason = try await output.keptOutputs.transferAll(
-                    from: record.name,
-                    through: dependencies.link
-                ) {
-                    try await check($0, on: record)
-                    if !$0.sites.isEmpty, !$0.sites.contains(dependencies.nodeInfo.site.rawValue) {
-                        isRestricted = true
-                    }
-                    return await dependencies.spaceCheck(JobID(rawValue: $0.job))
+            let leftBehindReason = try await output.keptOutputs.transferAll(
+                from: record.name,
+                through: dependencies.link
+            ) {
+                try await check($0, on: record)
+                if !$0.sites.isEmpty, !$0.sites.contains(dependencies.nodeInfo.site.rawValue) {
+                    isRestricted = true
                 }
+                return await dependencies.spaceCheck(JobID(rawValue: $0.job))
             }
             try await fetchLogs(request, from: record, into: output)
             if let leftBehindReason {
@@ -189,7 +186,7 @@ struct OutputFetch: Sendable {
             if last.mayLeave { try await replies.send(piece) } else { hasLeftLogs = true }
         }
         // An older leader would discard the other logs too.
-        guard hasLeftLogs, await dependencies.replica.state.has(.resultDoubts) else { return }
+        guard hasLeftLogs, await dependencies.replica.state.hasNewestFormat else { return }
         throw RPCFailure(
             .conflict,
             "it has logs of jobs with restricted data, and no voter is at a site that may have them; give its site a "

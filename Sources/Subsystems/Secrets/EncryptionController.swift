@@ -115,7 +115,7 @@ struct EncryptionPlan: Sendable {
     func environmentCommands(_ state: ClusterState) throws -> [SealingCommand] {
         guard let newest = state.checkpointKeys.last else { return [] }
         var jobs = state.jobs(notEncryptedWith: newest.number)
-        if state.encryptsSensitiveFields {
+        if state.encryptsSecrets {
             let known = Set(jobs.map(\.id))
             jobs += state.jobs(in: .unencryptedFields).prefix(1000).filter { !known.contains($0.id) }
         }
@@ -125,7 +125,7 @@ struct EncryptionPlan: Sendable {
         for job in jobs where byteCount < Self.byteLimit && commands.count < Self.jobsPerPass {
             guard let values = keys.decryptValues(of: job, in: state), !Self.isTooLong(values) else { continue }
             var fields =
-                state.encryptsSensitiveFields && !job.hasEncryptedFields ? job.specification.sensitiveFields : []
+                state.encryptsSecrets && !job.hasEncryptedFields ? job.specification.sensitiveFields : []
             if Self.isTooLong(values + fields) { fields = [] }
             guard !fields.isEmpty || !values.isEmpty && job.sealedEnvironment?.key != key.number else { continue }
             let encrypted = try key.encrypt(

@@ -51,7 +51,7 @@ package struct SecretManager: Sendable {
         if JobSecrets.hasGangSeed(submission.specification) { secrets.gangSeed = try SecureRandom.bytes(32).base64 }
         guard !secrets.values.isEmpty else { return submission }
         let state = await replica.state
-        if !state.encryptsSensitiveFields { secrets.sensitiveFields = [] }
+        if !state.encryptsSecrets { secrets.sensitiveFields = [] }
         let values = secrets.values
         guard !EncryptionPlan.isTooLong(values) else {
             throw RPCFailure(
@@ -150,7 +150,7 @@ package struct SecretManager: Sendable {
     func publishPublicKey() async throws {
         let state = await replica.state
         let member = replica.member.rawValue
-        guard state.has(.encryptedSecrets), state.publicEncryptionKey(of: member) != keys.publicKey else { return }
+        guard state.publicEncryptionKey(of: member) != keys.publicKey else { return }
         let request = WireSealingKeyRequest.with {
             $0.member = member
             $0.publicKey = keys.publicKey

@@ -102,7 +102,6 @@ extension SecretManager {
         if let former = try await linearizableState().secrets.secret(request.name, of: owner) {
             // Each apply of a Compose file sets its secrets, which must not push other values out of the trash.
             if await decryptHere(former) == Array(request.value) { return await list(of: owner) }
-            try await replica.enableTrash()
         }
         return try await change(.setSecret(secret), of: owner)
     }
@@ -127,7 +126,6 @@ extension SecretManager {
                 "logins at '\(provider.name)' need this secret; change the provider's --client-secret first, or add --force"
             )
         }
-        try await replica.enableTrash()
         return try await change(
             .removeSecret(request.name, owner: owner, by: Self.owner("", call), time: time),
             of: owner

@@ -25,12 +25,6 @@ struct ServiceController: LeaderController {
             return load
         }
         guard let load, !services.isEmpty else { return [] }
-        // Waking a sleeping instance to deliver its stop signal needs state format 11, so upgrade the format first.
-        if let raise = view.state.versionRaise(for: .wakeToStop),
-            view.state.services.contains(where: { $0.instances.contains(where: \.needsWakeToStop) })
-        {
-            return [.propose(raise)]
-        }
         let commands = planner.commands(view.state, load: load, suspects: view.unresponsiveNodes, now: view.now)
         guard commands.isEmpty else { return commands.map { .propose(.service($0)) } }
         return spread.command(view.state, suspects: view.unresponsiveNodes, now: view.now).map { [.propose($0)] } ?? []

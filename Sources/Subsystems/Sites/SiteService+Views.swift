@@ -50,7 +50,7 @@ extension SiteService {
         summary.partitionTimeoutSeconds =
             state.sites.partitionTimeout(of: site, atLeast: fencing.partitionTimeout).inSeconds
         let record = state.sites[site]
-        if state.has(.siteOutages), let relay { summary.availability = record.availability(at: relay.now()) }
+        if let relay { summary.availability = record.availability(at: relay.now()) }
         summary.preference = Int32(record.policy?.preference ?? 0)
         summary.price = record.policy?.price ?? 0
         summary.storageNetworks = (record.policy?.storageNetworks ?? []).map(\.description)

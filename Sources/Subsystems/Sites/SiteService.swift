@@ -63,7 +63,7 @@ package struct SiteService: Sendable {
                 nextListing = .now + Self.listingPausePerMember * members.count
                 listed = (members, state.nodes)
                 roster.overlayNodes = members.map(OverlayNode.init)
-                roster.listings = members.filter { state.node($0.node)?.supports(.sites) ?? true }.compactMap {
+                roster.listings = members.compactMap {
                     record in
                     try? Roster.Listing(node: record.node, address: PeerAddress(record.address))
                 }

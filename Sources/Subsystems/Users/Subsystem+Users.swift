@@ -51,12 +51,6 @@ struct UserStore: Sendable {
 
     /// Proposes a change, and returns once it is in effect for this agent's TLS handshakes.
     func commit(_ command: UserCommand) async throws {
-        switch command {
-        case .disableUser, .logIn, .setLoginProvider, .removeLoginProvider:
-            // These commands can lock a user's jobs, which needs a newer state format on a single-node cluster.
-            if let raise = await replica.state.versionRaise(for: .accessLocks) { _ = try await replica.propose(raise) }
-        default: break
-        }
         if let refusal = try await replica.propose(.user(command)).refusal { throw refusal }
         await trust?.reconcile()
     }

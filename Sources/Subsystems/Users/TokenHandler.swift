@@ -44,7 +44,7 @@ struct TokenHandler: Sendable {
         key.origins = creator.origins
         key.grantLimit = key.expires
         key.authenticated = creator.authenticated
-        if role == .read, await store.replica.state.mayUse(.limitedReadKeys) {
+        if role == .read {
             key.makerSeesAll = call.peer.right?.permissions.contains(.viewAll) == true
         }
         if request.isLink {
@@ -73,7 +73,7 @@ struct TokenHandler: Sendable {
     /// Only an invitation gives lasting access; a certificate that was issued by hand or a login must end on time.
     private func mayBeRenewable(_ key: UserKey, _ call: RPCCall) async throws -> Bool {
         let state = await store.replica.state
-        guard state.mayUse(.renewableTokens), state.users[key.user]?.membership == nil else { return false }
+        guard state.users[key.user]?.membership == nil else { return false }
         return try await store.callers.isInvited(call, as: key.role, at: key.created)
     }
 

@@ -89,15 +89,6 @@ struct UserHandler: Sendable {
                     + "never used"
             )
         }
-        if !request.enable, !request.force, !before.mayUse(.accessLocks),
-            before.jobs(in: .usingDatasets).contains(where: { $0.submitter == name })
-        {
-            throw RPCFailure(
-                .conflict,
-                "until all nodes are upgraded, this fails the jobs of \(name) that use datasets and deletes their "
-                    + "checkpoints; add --force to accept that"
-            )
-        }
         try await store.commit(.disableUser(name, isDisabled: !request.enable, by: caller, time: store.now()))
         let state = await store.replica.state
         var reply = reply(for: name, state, call)
@@ -107,9 +98,6 @@ struct UserHandler: Sendable {
 
     private static func warnings(disabling user: UserID, in state: ClusterState) -> [String] {
         var warnings = state.revocationWarnings
-        if !state.has(.accessLocks) {
-            warnings.append("Not all nodes are upgraded, so the user's jobs and services keep running.")
-        }
         if let node = state.nodes.first(where: { $0.owner?.user == user && $0.state.isLive })?.node {
             warnings.append(
                 "The user's own nodes, such as \(node), are locked out. Their jobs recover as from a lost node."
@@ -130,7 +118,6 @@ struct UserHandler: Sendable {
             throw RPCFailure(.notFound, "the new owner has never used this cluster; check the name, or add --force")
         }
         if request.remove, request.only.isEmpty, successor == nil || !request.deleteData {
-            try await store.replica.enableTrash()
             var removal = UserRemoval(of: name, by: caller, time: store.now())
             removal.successor = successor
             removal.deletesData = request.deleteData

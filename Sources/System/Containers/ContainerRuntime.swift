@@ -17,7 +17,6 @@ package final class ContainerRuntime: Sendable {
     ///
     /// If this CRIU does not work, checkpoints fail with the error message from the probe.
     package let criu: CRIUFacts?
-    let omitsMasks: @Sendable () async -> Bool
     let watcher: ProcessWatcher
     let runc: Tool
     let shim: String
@@ -41,15 +40,11 @@ package final class ContainerRuntime: Sendable {
     let databaseWatches = Mutex<[ContainerID: Task<ReopenedDatabase?, Never>]>([:])
 
     /// Creates missing folders and locates the executables, without touching any container.
-    ///
-    /// `omitsMasks` says whether every node can restore a dump that omits its ``MaskedFolders``.
     package init(
         _ configuration: ContainersConfiguration,
         slice: CgroupSlice?,
-        criu: CRIUFacts?,
-        omitsMasks: @escaping @Sendable () async -> Bool = { true }
+        criu: CRIUFacts?
     ) throws {
-        self.omitsMasks = omitsMasks
         self.configuration = configuration
         self.slice = slice
         self.criu = criu

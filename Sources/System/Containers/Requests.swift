@@ -103,8 +103,6 @@ package struct StartRequest: Sendable {
     package var member: ContainerMember?
     /// Further lines for `/etc/hosts` of a container on the node's network.
     package var hosts = ""
-    /// Whether a container with the node's programs gets entries for its user in `/etc/passwd` and `/etc/group`.
-    package var addsUserEntries = false
 
     /// Whether the container runs as the job's Unix user because another container of the job sees the node's files.
     package var sharesUnixUser = false

@@ -35,9 +35,6 @@ package struct StoredState: Sendable, Equatable {
 
 /// The state as of a log index.
 package struct StoredSnapshot: Sendable, Equatable {
-    /// The largest snapshot that releases before 0.6.0 accept; they cannot read one that is stored in parts.
-    package static let singleRowLimit = 512 << 20
-
     /// The last index that the snapshot covers; 0 for the initial snapshot, which holds only the founding membership.
     package var index: UInt64
     package var term: Term
@@ -46,7 +43,7 @@ package struct StoredSnapshot: Sendable, Equatable {
     /// The whole state in the caller's encoding; opaque here.
     package var state: [UInt8]
     /// A larger state is stored in parts of this size; the value itself is not stored.
-    package var partByteLimit = singleRowLimit
+    package var partByteLimit = 512 << 20
 
     package init(index: UInt64, term: Term, metadata: [UInt8] = [], state: [UInt8]) {
         self.index = index

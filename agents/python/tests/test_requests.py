@@ -124,7 +124,7 @@ class CommandTests(Case):
         self.assertEqual(text, "Raise `--memory`, `--time-limit` or `resources.disk` of the account.")
 
     def test_the_former_flag_of_fetch_works(self) -> None:
-        self.assertTrue(_cli.parse(["job", "fetch", "a", "--overwrite"]).replace)
+        self.assertTrue(_cli.parse(["job", "fetch", "a", "--replace"]).replace)
 
 
 class LoginTests(Case):

@@ -31,13 +31,13 @@ struct CommandTour {
             "status", "top", "job list", "job show \(job)", "job explain \(job)", "job logs \(job)", "node list",
             "node show \(home.name)", "cluster members", "cluster voters", "cluster events",
             "checkpoint list", "checkpoint show \(job)", "checkpoint verify \(job)",
-            "checkpoint export \(job) --file \(tar)",
+            "checkpoint export \(job) --out \(tar)",
         ] {
             try await done(line)
         }
         for line in [
             "cluster keyring list", "ca revoke user/\(job)", "ca revocations", "ca trust list",
-            "checkpoint import \(tar) --name \(twin)", "checkpoint rm \(twin) 1 --force", "job cancel \(twin)",
+            "checkpoint import \(tar) --name \(twin)", "checkpoint remove \(twin) 1 --force", "job cancel \(twin)",
             "node drain \(away.name)",
         ] {
             try await administer(line)

@@ -77,7 +77,7 @@ private struct FaultyMoves {
         let faults = Faults(cluster, network)
         try await faults.begin(.diskFull, to: small)
         let told = try await outcomes(of: job, asking: from).count
-        let answer = try await cluster.godwit("job migrate alone --to \(small.name) --no-wait", asking: from)
+        let answer = try await cluster.godwit("job migrate alone --to \(small.name) --detach", asking: from)
         for _ in 1...3 { try await expectCounting("alone") }
         try await faults.end(.diskFull, of: small)
         let (place, outcome) = try await end(of: job, asking: from, after: answer.status == 0 ? told : nil)

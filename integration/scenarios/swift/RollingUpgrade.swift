@@ -151,11 +151,26 @@ private struct UpgradeStory {
         let count = try await leaveVeteran()
         try await cluster.stop()
         for agent in cluster.agents { await agent.use(programs: new, settings: [AgentCluster.votesSoon]) }
+        if old != new { try await expectWait(for: cluster.agents[2]) }
         try await cluster.startAgain()
         try await expectAllPresent()
         try await resumeVeteran(after: count)
         try await cluster.expectEqualViews(within: .seconds(60))
         try await cluster.stop()
+    }
+
+    /// The other agents take no requests while a node of the old cluster has not registered again, and name it.
+    private func expectWait(for absent: AgentProcess) async throws {
+        let others = cluster.others(than: absent)
+        for agent in others { try await agent.launch() }
+        _ = try await run.eventually("the wait for \(absent.name)", within: .seconds(60)) {
+            try others[0].logLines().first {
+                $0.contains("state.migration.waiting") && $0.contains("lost: \(absent.name)")
+            }
+        }
+        let answer = try await cluster.godwit("job list --timeout 2s", asking: others[0])
+        try expect(answer.status != 0 && answer.text.contains("lost: \(absent.name)"), "the answer is \(answer.text)")
+        for agent in others { try await agent.end(SIGTERM) }
     }
 
     /// The audit log on disk has the submissions from while nodes ran the earlier release, and usage is counted.

@@ -49,7 +49,7 @@ struct SecretsAreSealed: Scenario {
         try await cluster.done("job restore keeper", asking: n3)
         try await checkpoint(cluster)
         try await cluster.done("checkpoint verify keeper", asking: n3)
-        try await cluster.done("checkpoint export keeper --file \(run.folder)/keeper.tar", asking: n3)
+        try await cluster.done("checkpoint export keeper --out \(run.folder)/keeper.tar", asking: n3)
         try await cluster.admin.done("checkpoint import \(run.folder)/keeper.tar --name twin", asking: n3)
         try await cluster.admin.done("job restore twin", asking: n3)
         try await cluster.admin.done("job restore twin --from-beginning", asking: n3)

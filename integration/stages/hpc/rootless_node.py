@@ -121,7 +121,7 @@ def expect_datasets(client: Client, name: str, **keys: Any) -> None:
     script = "echo changed >/in/scan; umask 77; cat /in/scan /in/scan >/tmp/twice"
     output = {"dataset": name, "paths": ["/tmp/twice"]}
     client.start(name, script, datasets=[{"name": name, "to": "/in"}], output=output, **keys).ended()
-    client.run("dataset", "get", f"{name}@2", home / f"{name}-copy")
+    client.run("dataset", "fetch", f"{name}@2", home / f"{name}-copy")
     text = (home / f"{name}-copy/twice").read_text()
     expect(text == "original\n" * 2, f"the job wrote {text!r}")
     store = home / ".local/state/godwit/state/datasets" / name

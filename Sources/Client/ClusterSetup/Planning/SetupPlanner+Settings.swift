@@ -96,8 +96,7 @@ extension SetupPlanner {
     }
 
     private func step(for workspace: ClusterFile.Workspace) -> SetupStep {
-        // The former spelling, which a cluster of 0.5.0 knows too.
-        let set = ["workspace", "template", "set"]
+        let set = ["workspace", "template", "apply"]
         return switch workspace {
         case .packaged(let name):
             SetupStep(.command(set + ["/usr/share/godwit/workspaces/\(name).yaml"]), "offer the workspace \(name)")

@@ -38,7 +38,7 @@ struct ClusterAPI: Sendable {
         answers.members = try await members()
         answers.shares = try await read(["account", "list"])
         answers.logins = try await read(["access", "login", "show"])
-        answers.volumes = try await read(["volume", "list", "--all"])
+        answers.volumes = try await read(["volume", "list", "--all-users"])
         answers.scaling = try await read(["scale", "status"])
         answers.network = try await read(["network", "show"])
         return answers

@@ -37,7 +37,7 @@ extension StepRunner {
     /// Lets workspaces sleep, so that they need no machine after `resume` until somebody opens them.
     func sleepWorkspaces(isForced: Bool) async throws(SetupFailure) {
         let api = try api()
-        let reply: WireWorkspaceListReply = try await api.read(["workspace", "list", "--all"])
+        let reply: WireWorkspaceListReply = try await api.read(["workspace", "list", "--all-users"])
         // One that is waking may wait for a node for hours. The reservation treats it like a job.
         let awake = reply.workspaces.filter { $0.state == "running" }
         let results = await concurrently(awake, limit: 8) { (workspace) async throws(SetupFailure) in

@@ -98,7 +98,7 @@ struct TESJob {
         task.logs = [log]
         guard view == .full else { return task }
         let history = reply.recentDecisions.map(\.sentence)
-        let currentMessages = (reply.job.allWarnings + [reply.job.waitsFor]).filter {
+        let currentMessages = (reply.job.warnings + [reply.job.waitsFor]).filter {
             !$0.isEmpty && !history.contains($0)
         }
         task.logs?[0].systemLogs = (submittedTask.logs?.first?.systemLogs ?? []) + history + currentMessages

@@ -175,7 +175,7 @@ struct MachineInventory {
             node.gpus =
                 template?.gpus
                 ?? (capacity.gpus > 0 ? Array(repeating: settings.gpuKind, count: capacity.wholeGPUs) : nil)
-            if node.deviceCount > 0, state.mayUse(.gpuDevices) {
+            if node.deviceCount > 0 {
                 // A node joins with the number of its GPUs, and lists them a moment later.
                 let isPlanned = template == nil || (template?.gpuDevices == nil && records[number].power == .booting)
                 let devices =

@@ -294,9 +294,6 @@ struct ScalingPass {
             return blocked("a permanent node has a copy of its datasets")
         }
         let keepsOutput = state.node(record.name)?.labels.contains(NodeRecord.keptOutputLabel) == true
-        if keepsOutput, !state.has(.keptOutputTransfer) {
-            return blocked("the output that it could not store is taken from its folder kept-output")
-        }
         guard case .outputEvacuated(let keeper) = observation.reports[MachinePhaseID(record)] else {
             return blocked("the output of its jobs is fetched")
         }

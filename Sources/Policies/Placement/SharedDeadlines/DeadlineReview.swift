@@ -19,7 +19,6 @@ package struct DeadlineReview: Sendable {
 
     /// The verdicts that are new or have changed.
     package mutating func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
-        guard state.has(.sharedDeadlines) else { return [] }
         var current = state
         var commands: [Command] = []
         func record(_ verdict: AdmissionSummary, on job: JobRecord) {

@@ -41,13 +41,13 @@ enum SecuritySetting: String, CaseIterable, ExpressibleByArgument {
     case paths, privacy
 
     init?(argument: String) {
-        guard let setting = Self.allCases.first(where: { $0.rawValue == argument || $0.wireName == argument }) else {
+        guard let setting = Self.allCases.first(where: { $0.rawValue == argument }) else {
             return nil
         }
         self = setting
     }
 
-    /// The setting's name in requests and replies, which earlier releases also used on the command line.
+    /// The setting's name in requests and replies.
     var wireName: String { self == .signedRequests ? "unsigned-acts" : rawValue }
 }
 

@@ -180,7 +180,7 @@ struct ClusterEvents: GodwitCommand {
                         // To an agent, a limit of 0 means the default. So one event was requested, and is skipped.
                         if limit == 0, !wasAnswered { last = reply.events.last?.index ?? 0 }
                         wasAnswered = true
-                        for event in reply.events where finalRequest.matches(event) && event.index > last {
+                        for event in reply.events where event.index > last {
                             last = event.index
                             if options.outputOptions.output == .json {
                                 try context.output.send(jsonText(event, isIndented: false))

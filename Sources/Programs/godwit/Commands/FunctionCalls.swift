@@ -109,13 +109,10 @@ struct FunctionFetch: GodwitCommand {
     @Argument(help: "A new folder for the results.", completion: .directory)
     var folder: String?
 
-    /// How 0.5.0 named the folder.
-    @Option(help: .private) var to: String?
-
     @OptionGroup(title: "Global options") var options: ClusterOptions
 
     func run(in context: CommandContext) async throws -> ExitStatus {
-        let results = try CallResults(to: folder ?? to)
+        let results = try CallResults(to: folder)
         return try await context.reusingConnection { context in
             let reply = try await options.withConnection(in: context) {
                 try await $0.call(.functionCallShow, .with { $0.call = call })

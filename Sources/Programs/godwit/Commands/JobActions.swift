@@ -77,9 +77,7 @@ struct JobRestore: GodwitCommand {
     func run(in context: CommandContext) async throws -> ExitStatus {
         var request = WireJobRestoreRequest()
         request.job = job.reference
-        // An older agent ignores `fromBeginning`, and reads generation 0 as "restore the newest checkpoint". Send
-        // `.max`, a generation that does not exist, so that such an agent refuses the request.
-        request.generation = fromBeginning ? .max : generation ?? 0
+        request.generation = generation ?? 0
         request.fromBeginning = fromBeginning
         let finalRequest = request
         try await options.withConnection(in: context) { connection in
@@ -166,9 +164,7 @@ struct JobResize: GodwitCommand {
             }
             let reply = try await connection.call(.jobResize, request)
             try options.print(reply, in: context) { style in
-                let change = oneLine(
-                    reply.change.isEmpty ? LegacyMessages.change(ofResize: reply.message) : reply.change
-                )
+                let change = oneLine(reply.change)
                 guard change.isEmpty else { return ["\(job.job) was resized: \(withoutFinalPeriod(change))"] }
                 return ["\(job.job) is allocated \(style.vcpus(reply.allocationVcpus)) vCPUs"]
             }

@@ -191,8 +191,7 @@ struct JobPlan: GodwitCommand {
             let finalRequest = request
             return try await options.withConnection(in: context) { try await $0.call(.jobPlan, finalRequest) }
         }
-        // Older agents send only `sizeWarning`.
-        for warning in reply.warnings.isEmpty ? [reply.sizeWarning] : reply.warnings { context.warn(warning) }
+        for warning in reply.warnings { context.warn(warning) }
         try options.print(reply, in: context) {
             $0.admissionLines(name: reply.name, reply.admission, node: reply.node, estimate: reply.estimate)
         }

@@ -90,8 +90,7 @@ extension JobFollower {
 
     /// Prints an ended job's warnings, except those already in its failure message.
     static func warn(of job: WireJobSummary, in context: CommandContext) {
-        for warning in job.allWarnings where job.state == JobState.completed.rawValue || !job.message.contains(warning)
-        {
+        for warning in job.warnings where job.state == JobState.completed.rawValue || !job.message.contains(warning) {
             context.diagnostics.write("godwit: warning: \(printable(job.name)): \(oneLine(warning))\n")
         }
     }

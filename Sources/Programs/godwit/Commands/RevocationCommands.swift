@@ -78,15 +78,7 @@ struct AuthorityRevoke: GodwitCommand {
         if reply.heldCount > 0 {
             let names = reply.held.prefix(10).map { printable($0) }.joined(separator: ", ")
             let rest = reply.heldCount > 10 ? " and \(reply.heldCount - 10) more" : ""
-            let remedy =
-                reply.isLocked
-                ? "'godwit user enable \(user)' lets them continue"
-                : "'godwit job release --user \(user)' lets them start again"
-            lines.append("held: \(names)\(rest); \(remedy)")
-        }
-        if reply.runningCount > 0 {
-            let jobs = reply.runningCount == 1 ? "1 job keeps" : "\(reply.runningCount) jobs keep"
-            lines.append("\(jobs) running; 'godwit job cancel --user \(user)' ends all of that user's jobs")
+            lines.append("held: \(names)\(rest); 'godwit user enable \(user)' lets them continue")
         }
         return lines
     }

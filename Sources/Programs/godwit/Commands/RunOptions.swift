@@ -335,7 +335,6 @@ private struct Job: Encodable {
         let checkpoint: Bool
 
         func encode(to encoder: any Encoder) throws {
-            // Encode a plain count where possible, because older agents understand only that form.
             guard share != nil || checkpoint else { return try count.encode(to: encoder) }
             var keys = encoder.container(keyedBy: Key.self)
             try keys.encode(count, forKey: .count)

@@ -56,9 +56,7 @@ extension ClusterOptions {
         case .json: try context.output.send(jsonText(message, isIndented: context.output.isTerminal))
         case .table:
             let style = outputOptions.presentation(on: context.output, in: context)
-            // `ControlConnection` has already printed a warning if the reply is marked as stale. Agents of version
-            // 0.5.0 do not set that mark, so add a note about the age of their replies here.
-            let lines = (message.staleSeconds == nil ? style.stalenessNote(of: message) : []) + table(style)
+            let lines = table(style)
             if !lines.isEmpty { try context.output.send(lines.joined(separator: "\n") + "\n") }
         }
     }

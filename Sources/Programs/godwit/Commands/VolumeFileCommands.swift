@@ -48,6 +48,7 @@ struct VolumeListFiles: GodwitCommand {
 struct VolumeFetch: GodwitCommand {
     static let configuration = CommandConfiguration.ofCommand(
         commandName: "fetch",
+        aliases: ["get"],
         abstract: "Download one file of your volume.",
         discussion: """
             The local file appears only when it is complete. Links are not followed. JSON: FileEntry.

@@ -52,7 +52,7 @@ extension Presentation {
                 .init(durationText(max(0, now - job.submittedUnixSeconds).rounded())),
                 .init(job.endedUnixSeconds > 0 ? relativeTime(to: job.endedUnixSeconds) : ""),
                 .init(
-                    job.state == "running" && !job.hasCounts && job.allWarnings.isEmpty ? "" : message(job.note),
+                    job.state == "running" && !job.hasCounts && job.warnings.isEmpty ? "" : message(job.note),
                     .faint
                 ),
             ]
@@ -74,7 +74,7 @@ extension Presentation {
             job.message.isEmpty || job.hasPlainMessage
             ? job.stateText : "\(job.stateText): \(message(job.explanation))"
         fields.add("state", stateLine, job.stateTone)
-        for warning in job.allWarnings {
+        for warning in job.warnings {
             fields.add(warning == job.outputWarning ? "output" : "warning", oneLine(warning), .warning)
         }
         fields.add("queue position", estimateText(job.estimate))

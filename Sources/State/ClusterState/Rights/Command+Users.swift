@@ -24,7 +24,7 @@ extension Command {
         case .flow(.cancelRange(let job, _, _, _, _)): .onJob(job, "Cancelled a part of")
         case .flow(.trigger(let job, _, _)): .onJob(job, "Started a run of")
         case .flow(.leaseTasks), .flow(.reportTasks), .flow(.returnTasks), .flow(.releaseAddress): nil
-        case .flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.raiseToVersion12), .flow(.expire): nil
+        case .flow(.raiseVersion), .flow(.raiseToVersion11), .flow(.expire): nil
         case .flow(.processDueRun), .flow(.finishNotification), .flow(.keepOutput): nil
         case .flow(.warnOfOutput), .flow(.keepFiles), .flow(.mirror): nil
         case .job(.requestCancel(let job, _, _, _)): .onJob(job, "Cancelled")

@@ -93,11 +93,6 @@ package enum CheckpointCommand: SubsystemCommand {
         }
     }
 
-    package var safeVersion: Int {
-        guard case .importCheckpoint(let imported) = self else { return requiredVersion }
-        return max(requiredVersion, imported.submission?.specification.safeVersion ?? 0)
-    }
-
     package var time: Timestamp? {
         switch self {
         case .requestCheckpoint(_, _, _, let time), .requestRestore(_, _, _, let time),

@@ -15,14 +15,10 @@ package enum FlowCommand: SubsystemCommand {
     case expire(job: JobID, time: Timestamp)
     /// Starts a run of a schedule now.
     case trigger(job: JobID, by: UserID, time: Timestamp)
-    /// Raises the state format of a single-node cluster to 10, and changes nothing else.
-    ///
-    /// The entry marks the point in the log from which the newer rules apply.
+    /// Raises the state format of a single-node cluster to 10, in the log of an earlier release.
     case raiseVersion
     /// Like `raiseVersion`, for state format 11.
     case raiseToVersion11
-    /// Like `raiseVersion`, for state format 12.
-    case raiseToVersion12
     /// Starts or skips the run that is `due`, unless an earlier leader has already done so.
     ///
     /// Only the leader evaluates calendars, so the command carries the time of the `next` run.
@@ -55,7 +51,7 @@ package enum FlowCommand: SubsystemCommand {
         case submitTogether, restartTasks, keepOutput
         case finishNotification = "settleNotification"
         case processDueRun = "takeTurn"
-        case cancelRange, trigger, raiseVersion, raiseToVersion11, raiseToVersion12, expire
+        case cancelRange, trigger, raiseVersion, raiseToVersion11, expire
         case warnOfOutput, mirror, keepFiles
         case leaseTasks, reportTasks, returnTasks, releaseAddress
     }
@@ -68,22 +64,16 @@ package enum FlowCommand: SubsystemCommand {
         case .keepFiles: 12
         case .releaseAddress: 11
         case .raiseToVersion11: 11
-        case .raiseToVersion12: 12
         case .submitTogether(let first, _) where first.flow?.templates != nil: max(10, first.requiredVersion)
         case .submitTogether(let first, let others): ([first] + others).reduce(9) { max($0, $1.requiredVersion) }
         default: 9
         }
     }
 
-    package var safeVersion: Int {
-        guard case .submitTogether(let first, let others) = self else { return requiredVersion }
-        return ([first] + others).reduce(requiredVersion) { max($0, JobCommand.submit($1).safeVersion) }
-    }
-
     package var time: Timestamp? {
         switch self {
         case .submitTogether(let first, _): first.time
-        case .raiseVersion, .raiseToVersion11, .raiseToVersion12, .releaseAddress: nil
+        case .raiseVersion, .raiseToVersion11, .releaseAddress: nil
         case .leaseTasks(_, _, _, let time), .reportTasks(_, _, let time), .returnTasks(_, _, _, let time): time
         case .expire(_, let time), .keepFiles(_, let time): time
         case .cancelRange(_, _, _, _, let time), .trigger(_, _, let time), .mirror(_, _, _, let time): time
@@ -130,7 +120,7 @@ extension JobTable {
         case .cancelRange(let job, let range, let grace, let user, let time):
             return try cancel(range, of: job, grace: grace, by: user, at: time, in: cluster)
         case .trigger(let job, let user, let time): return try trigger(job, by: user, at: time, in: cluster)
-        case .raiseVersion, .raiseToVersion11, .raiseToVersion12: return Acceptance()
+        case .raiseVersion, .raiseToVersion11: return Acceptance()
         case .leaseTasks(let first, let count, let node, let time):
             return try leaseTasks(after: first, count: count, on: node, at: time, in: cluster)
         case .reportTasks(let runs, let node, let time): return record(runs, on: node, at: time, in: cluster)

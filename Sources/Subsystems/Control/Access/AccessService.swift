@@ -54,7 +54,7 @@ struct AccessService: Sendable {
         reply.defaultImage = policy.scripts?.image ?? ""
         reply.runsOnNodes = policy.scripts?.runsOnNodes ?? false
         // Clients of release 0.6.0 ask for a restore only if this is set.
-        reply.restoresScripts = state.mayUse(.startCounts)
+        reply.restoresScripts = state.hasNewestFormat
         reply.claims = policy.routeClaims.filter { isShown($0.user) }.map { claim in
             .with { wire in
                 wire.user = claim.user?.rawValue ?? ""
@@ -94,11 +94,8 @@ struct AccessService: Sendable {
         guard request.gates.allSatisfy(names.contains), !(request.open && request.gates.isEmpty) else {
             throw RPCFailure(.invalid, "name a security setting: \(names.joined(separator: " or "))")
         }
-        // An empty list means all settings, but omits `privacy` while some nodes are too old to support it.
-        let isUpgraded = await replica.state.mayUse(.privacy)
-        let settings = SecuritySetting.allCases.filter {
-            request.gates.isEmpty ? $0 != .privacy || isUpgraded : request.gates.contains($0.name)
-        }
+        // An empty list means all settings.
+        let settings = SecuritySetting.allCases.filter { request.gates.isEmpty || request.gates.contains($0.name) }
         return try await change(call) { .setGates(settings, closed: !request.open, by: $0, time: $1) }
     }
 

@@ -118,18 +118,6 @@ extension StatusHandler {
         return lines.prefix(4) + ["\(lines.count - 4) more jobs are frozen for a full volume; see `godwit job list`."]
     }
 
-    /// Warns that older agents can restore a job with a wrong result.
-    ///
-    /// The older agents give no such warning themselves.
-    static func upgradeWarnings(_ state: ClusterState) -> [String] {
-        guard !state.mayUse(.fileRollback), state.activeJobs.contains(where: \.specification.comparesFiles)
-        else { return [] }
-        return [
-            "Agents before 0.6.0 restore a job without putting its mounted files back, so its result can be wrong. "
-                + "Upgrade all nodes, and check the results of jobs that such an agent has restored."
-        ]
-    }
-
     /// The jobs that keep draining nodes from becoming empty.
     func drainProblems(_ state: ClusterState) -> [Problem] {
         let drainingNodes = state.members.filter { $0.state.isLive && $0.isDraining }

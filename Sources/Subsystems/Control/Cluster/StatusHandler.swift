@@ -62,7 +62,7 @@ struct StatusHandler: Sendable {
         }
         reply.report(state.problems(Self.merge(problems, survey), for: state.visibility(for: .present)), now: now())
         reply.warnings = Self.warnings(state, voters: reply.voters)
-        reply.warnings += Self.checkpointWarnings(state) + Self.volumeWarnings(state) + Self.upgradeWarnings(state)
+        reply.warnings += Self.checkpointWarnings(state) + Self.volumeWarnings(state)
         reply.warnings += survey.warnings + Self.lossWarnings(state, for: call.peer) + Self.issuerWarnings(state)
         reply.warnings += Self.residencyWarnings(state, voters: reply.voters, for: state.visibility(for: .present))
         reply.warnings += state.serviceWarnings
@@ -117,13 +117,10 @@ struct StatusHandler: Sendable {
             }
         }
         if !risks.isEmpty {
-            let when =
-                state.versionRefusal(toVersion: unenforcedSettings.map(\.requiredVersion).max() ?? 0) == nil
-                ? "" : " once all nodes are upgraded"
             let command =
                 unenforcedSettings == [.privacy] ? "`godwit access enforce privacy`" : "`godwit access enforce`"
             lines.append(
-                risks.joined(separator: " ") + " To prevent this, run \(command)\(when)."
+                risks.joined(separator: " ") + " To prevent this, run \(command)."
             )
         }
         if state.network.settings == nil, state.activeTotals.loopbackCount > 0 {

@@ -27,30 +27,7 @@ struct JobDetailHandler: Sendable {
     let now: @Sendable () -> Timestamp
 
     var routes: [Route] {
-        [showRoute, Route(.jobExplain, explain)]
-    }
-
-    /// The route of `jobShow`, which also redacts private values from the replies of older agents.
-    var showRoute: Route {
-        var route = Route(.jobShow, show)
-        route.redactReply = { bytes, request in
-            let state = await replica.state
-            guard !state.encryptsSensitiveFields else { return bytes }
-            var reply = try WireJobShowReply(serializedBytes: bytes.readableBytesSpan)
-            guard [#""env""#, #""files""#, #""notify""#].contains(where: { reply.specificationJson.contains($0) }),
-                !JobSecrets.showsSecrets(of: state.job(JobID(rawValue: reply.job.id)), to: request.peer)
-            else { return bytes }
-            var reported = state.job(JobID(rawValue: reply.job.id))?.specification
-            if reported == nil {
-                let document = Array(reply.specificationJson.utf8)
-                reported = try? await DocumentReader.parsing(byteCount: document.count) {
-                    try DocumentReader().jobSpecification(document, name: "", baseFolder: "/")
-                }
-            }
-            reply.specificationJson = reported?.withoutValues(JobSecrets.hiddenValue).document.jsonText ?? "{}"
-            return ByteBuffer(message: reply)
-        }
-        return route
+        [Route(.jobShow, show), Route(.jobExplain, explain)]
     }
 
     func show(_ request: WireJobShowRequest, _ call: RPCCall) async throws -> WireJobShowReply {

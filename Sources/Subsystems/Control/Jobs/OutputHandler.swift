@@ -101,7 +101,6 @@ struct OutputHandler: Sendable {
         history: JobNodeHistory? = nil
     ) async throws {
         if let callingNode = call.peer.node, !record.isReportable(by: callingNode),
-            await replica.state.mayUse(.attributedCommands),
             await !replica.isVoter(callingNode)
         {
             throw RPCFailure(

@@ -68,7 +68,7 @@ struct ResizeHandler: Sendable {
     /// Applies a committed resize here, or on the worker that runs the job.
     private func apply(to record: JobRecord, memory: ByteCount?) async -> WireResizeApplyReply {
         guard let link, record.state.mayHaveContainer, let holder = record.node, holder != node.node,
-            await replica.state.node(holder)?.owner == nil, await replica.state.has(.workerViews)
+            await replica.state.node(holder)?.owner == nil
         else { return await applyHere(to: record.id, memory: memory) }
         var request = WireResizeApplyRequest()
         request.job = record.id.rawValue

@@ -36,7 +36,6 @@ struct StackHandler: Sendable {
         isPlan: Bool
     ) async throws -> WireServiceApplyReply {
         let before = await replica.state
-        if let refusal = before.versionRefusal(toVersion: StateFeature.stacks.version) { throw refusal }
         let admission = ServiceAdmission(
             handler: services,
             call: call,

@@ -44,9 +44,6 @@ struct ShareHandler: Sendable {
 
     private func setAccount(_ request: WireAccountSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
         let changesMembers = !(request.account.members + request.removeMembers + request.account.teachers).isEmpty
-        if changesMembers, let formatUpgrade = await replica.state.versionRaise(for: .accessLocks) {
-            _ = try await replica.commit(formatUpgrade)
-        }
         let before = await replica.state.shares.account(AccountID(rawValue: request.account.name))
         try await change { state in
             let name = AccountID(rawValue: request.account.name)
@@ -121,18 +118,11 @@ struct ShareHandler: Sendable {
         let names = work.prefix(20).map { "\($0.submitter)/\($0.specification.name)" }.joined(separator: ", ")
         let rest = work.count > 20 ? " and \(work.count - 20) more" : ""
         let effect =
-            state.has(.accessLocks)
-            ? "Running jobs may finish, services are paused, nothing else starts, and jobs that need its grants fail."
-            : "Not all nodes are upgraded, so it goes on until you cancel it."
+            "Running jobs may finish, services are paused, nothing else starts, and jobs that need its grants fail."
         return warnings + ["Former members have work in this account: \(names)\(rest). \(effect)"]
     }
 
     private func setQueue(_ request: WireQueueSetRequest, _ call: RPCCall) async throws -> WireSharesReply {
-        if !request.queue.accounts.isEmpty || !request.removeAccounts.isEmpty,
-            let formatUpgrade = await replica.state.versionRaise(for: .accessLocks)
-        {
-            _ = try await replica.commit(formatUpgrade)
-        }
         try await change { state in
             let name = QueueID(rawValue: request.queue.name)
             if request.remove { return .removeQueue(name, by: call.user, time: now()) }
@@ -285,9 +275,6 @@ struct ShareHandler: Sendable {
         try await controller.admissionLock.run {
             let state = await replica.state
             let change = try command(state)
-            if change.needsSchedulingNames, let raise = state.versionRaise(for: .schedulingNames) {
-                _ = try await replica.commit(raise)
-            }
             _ = try await replica.commit(.share(change))
         }
     }

@@ -107,16 +107,8 @@ package struct AdmissionChain: Sendable {
         let owner = entry.owner ?? user
         var job = specification
         var account = UnixUser?.none
-        // A new cluster keeps an old state format so that older agents can join. Upgrade the format now, because the
-        // old format neither keeps jobs private nor fails a doubtful result. A dry run records nothing, so it needs an
-        // upgrade only for privacy.
-        var feature: StateFeature? = .resultDoubts
-        if entry.isPlan { feature = await replica.visibility.isRestricted ? .privacy : nil }
-        if let feature, let formatUpgrade = await replica.state.versionRaise(for: feature) {
-            _ = try await replica.commit(formatUpgrade)
-        }
         // Nobody follows a restart, and agents with an older format would not mark the output.
-        if job.isFollowed { job.isFollowed = await replica.state.has(.resultDoubts) && entry.owner == nil }
+        if job.isFollowed { job.isFollowed = await replica.state.hasNewestFormat && entry.owner == nil }
         for check in entry.checks {
             switch check {
             case .shares:

@@ -20,15 +20,6 @@ struct FlowSubmitter: Sendable {
     func submit(_ submissions: [Submission]) async throws -> JobRecord? {
         var all: [Submission] = []
         for submission in submissions { all.append(try await secrets.encrypted(submission)) }
-        let hasScheduleOrDependencies = all.contains { $0.flow?.schedule != nil || $0.flow?.awaited != nil }
-        if hasScheduleOrDependencies, let formatUpgrade = await replica.state.versionRaise(for: .extendedDependencies) {
-            _ = try await replica.commit(formatUpgrade)
-        }
-        if all.contains(where: { $0.specification.objective != nil }),
-            let formatUpgrade = await replica.state.versionRaise(for: .sharedDeadlines)
-        {
-            _ = try await replica.commit(formatUpgrade)
-        }
         let acceptance = try await replica.commit(.flow(.submitTogether(first: all[0], others: Array(all.dropFirst()))))
         if acceptance.submitted == all[0].id { metrics.jobsSubmitted.increment(by: all.count) }
         if let id = acceptance.submitted { return try await replica.job(id) }
@@ -156,9 +147,7 @@ struct FlowSubmitter: Sendable {
             }
             sentences.append(plan.reason)
         }
-        if job.objective != nil, await !replica.state.mayUse(.sharedDeadlines) {
-            sentences.append("Its deadline is a target, not a guarantee.")
-        } else if job.objective != nil, job.array == nil || job.schedule != nil {
+        if job.objective != nil, job.array == nil || job.schedule != nil {
             sentences.append(Self.deferredAdmissionMessage(of: job))
         }
         if !sentences.isEmpty {

@@ -13,15 +13,6 @@ struct ScheduleController: LeaderController {
     private static let zoneFolder = BundledPrograms.substitute(for: "/usr/share/zoneinfo") ?? "/usr/share/zoneinfo"
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        // Upgrade an older release's state format if the state contains schedules, or jobs that failed to start.
-        if let formatUpgrade = view.state.versionRaise(for: .extendedSchedules),
-            view.state.count(of: .scheduled) > 0
-                || view.state.jobs(in: .interrupted).contains(where: {
-                    $0.restoreRetry != nil && $0.resumption == nil
-                })
-        {
-            return [.propose(formatUpgrade)]
-        }
         let expiredJobs = view.state.jobs(in: .expiring).prefix(100).prefix { $0.latestStart ?? view.now < view.now }
         return view.state.dueRuns(at: view.now, zone: Self.zone).map { .propose($0) }
             + expiredJobs.map { .propose(.flow(.expire(job: $0.id, time: view.now))) }

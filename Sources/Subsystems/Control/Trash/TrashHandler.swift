@@ -19,7 +19,7 @@ struct TrashHandler: Sendable {
         let state = await replica.state
         let query = try TrashQuery(request.name, kind: request.kind, user: request.user, all: request.allUsers, call)
         var reply = WireTrashReply(query.items(in: state.restorableTrash), in: state)
-        reply.isUnavailable = !state.mayUse(.trash)
+        reply.isUnavailable = !state.hasNewestFormat
         return reply
     }
 

@@ -41,25 +41,19 @@ struct RevocationHandler: Sendable {
             time: now(),
             reason: request.reason.isEmpty ? nil : request.reason
         )
-        if request.identity.contains("/user/"), let formatUpgrade = await replica.state.versionRaise(for: .accessLocks)
-        {
-            _ = try await replica.commit(formatUpgrade)
-        }
         _ = try await replica.commit(.trust(.revoke(revocation)))
         var reply = WireCertificateRevokeReply()
         reply.revocation = wire(revocation)
         reply.warnings = warnings
         if voter == nil { reply.warnings += await replica.state.revocationWarnings }
-        // Hold jobs only after the revocation, so that the user cannot submit more. The role "read" is a placeholder,
-        // since the identity URI contains no role.
+        // The role "read" is a placeholder, since the identity URI contains no role.
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
-            cluster == call.peer.cluster, await replica.state.mayUse(.jobControl)
+            cluster == call.peer.cluster
         {
-            let (held, runningCount) = try await holdJobs(of: owner, call)
-            reply.heldCount = UInt32(held.count)
-            reply.held = Array(held.prefix(20))
-            reply.runningCount = UInt32(runningCount)
-            reply.isLocked = await replica.state.has(.accessLocks)
+            let locked = await replica.state.topLevelJobs { $0.submitter == owner && $0.lock != nil }
+            reply.heldCount = UInt32(locked.count)
+            reply.held = locked.prefix(20).map(\.specification.name)
+            reply.isLocked = true
         }
         return reply
     }
@@ -121,26 +115,5 @@ struct RevocationHandler: Sendable {
         wire.by = revocation.by.rawValue
         wire.reason = revocation.reason ?? ""
         return wire
-    }
-
-    /// Holds all of a user's jobs that have no container; returns their names, and how many jobs keep running.
-    ///
-    /// Since state format 11, the revocation itself locks all of the user's jobs.
-    func holdJobs(of owner: UserID, _ call: RPCCall) async throws -> (held: [String], runningCount: Int) {
-        if case let state = await replica.state, state.has(.accessLocks) {
-            return (state.topLevelJobs { $0.submitter == owner && $0.lock != nil }.map(\.specification.name), 0)
-        }
-        let jobs = await replica.state.jobs(in: .live).filter { $0.submitter == owner }
-        let ids = Set(jobs.map(\.id))
-        // A command on a parent also applies to its children.
-        let waitingJobs = jobs.filter { !$0.state.mayHaveContainer && $0.parent.map(ids.contains) != true }
-        let hold = JobControl(.hold, by: call.user, isAdministrator: true, time: now())
-        // The hold is refused if all of the jobs have started or ended meanwhile.
-        do {
-            _ = try await replica.commit(each: JobControlHandler.commands(hold, for: waitingJobs.map(\.id)))
-        } catch is Refusal {}
-        let state = await replica.state
-        let held = waitingJobs.filter { state.job($0.id)?.hold != nil }.map(\.specification.name)
-        return (held, jobs.count { state.job($0.id)?.state.mayHaveContainer == true })
     }
 }

@@ -59,9 +59,8 @@ struct VolumeHandler: Sendable {
     func remove(_ request: WireVolumeRequest, _ call: RPCCall) async throws -> WireVolumeReply {
         let id = VolumeID(request.name, of: try owner(request.user, call))
         var reply = try await reply(id, call)
-        try await replica.enableTrash()
         try await commit(.removeVolume(id: id, by: call.user, time: now()))
-        let state: Volume.State = await replica.state.has(.trash) ? .trashed : .removing
+        let state: Volume.State = await replica.state.hasNewestFormat ? .trashed : .removing
         reply.volume.state = state.rawValue
         return reply
     }

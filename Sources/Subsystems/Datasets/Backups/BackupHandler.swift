@@ -108,7 +108,7 @@ extension BackupService {
     private static let failureLimit = 50
 
     func run(_ request: WireBackupRunRequest, _ replies: Replies<WireBackupReply>) async throws -> WireBackupReply {
-        guard await replica.state.mayUse(.backups) else {
+        guard await replica.state.hasNewestFormat else {
             throw BackupError(
                 "upgrade all nodes first; until then, "
                     + "`godwit cluster backup FILE --passphrase-file PHRASE` saves the state"

@@ -124,7 +124,7 @@ actor BackupService: Service {
     // MARK: The schedule
 
     private func backUpIfDue() async {
-        guard await replica.leadingTerm != nil, await replica.state.mayUse(.backups) else { return }
+        guard await replica.leadingTerm != nil, await replica.state.hasNewestFormat else { return }
         do {
             var current = try await settings()
             if current == nil,

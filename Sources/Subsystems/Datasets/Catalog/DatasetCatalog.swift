@@ -119,7 +119,6 @@ struct DatasetCatalog: Sendable {
             let jobs = count == 1 ? "one job" : "\(count) jobs"
             throw RPCFailure(.conflict, "removing \(reference) would stop \(jobs); wait, or give --force")
         }
-        try await replica.enableTrash()
         return try await manage(change, name: reference.name, call: call)
     }
 
@@ -135,9 +134,6 @@ struct DatasetCatalog: Sendable {
         let command = Command.dataset(
             .manageDataset(change, name: name, by: user, isAdministrator: call.peer.right == .admin, time: time)
         )
-        if case .withdraw = change, !isDryRun, let raise = await replica.state.versionRaise(for: .completeWithdrawals) {
-            _ = try await replica.propose(raise)
-        }
         let before = await replica.state
         var after = before
         let outcome: Outcome

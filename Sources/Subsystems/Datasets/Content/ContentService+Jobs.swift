@@ -101,7 +101,7 @@ extension ContentService: DatasetSupplier {
         let content = DatasetContent(manifest)
         let tree = store.entry(manifest.digest, of: name).treePath
         let image = await onThread { StoredLayout(manifest, in: tree) }?.facts(writtenBy: job.specification)
-        let mayMark = await replica.state.mayUse(.keptFiles)
+        let mayMark = await replica.state.hasNewestFormat
         try await files.retryingDuringElections {
             let command = DatasetCommand.addDatasetOutput(
                 content,

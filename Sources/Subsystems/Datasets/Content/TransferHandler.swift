@@ -206,9 +206,6 @@ struct TransferHandler: Sendable {
         let before = try await replica.state.dataset(name, for: user, to: .write, at: service.now())
         var new = try await draft(request, of: user, origin: DatasetContent.Origin(request.source), base: nil)
         if new.content.origin != .stored, call.peer.right != .admin { new.content.isConfined = true }
-        if new.image != nil, let formatUpgrade = await replica.state.versionRaise(for: .imageFacts) {
-            _ = try await replica.propose(formatUpgrade)
-        }
         try await propose(.addDatasetVersion(new, name: name, by: user, time: service.now()))
         let version = await replica.state.datasets[name]?.versions.last { $0.content == new.content && $0.isUsable }
         var reply = WireDatasetTransferReply(name, version)

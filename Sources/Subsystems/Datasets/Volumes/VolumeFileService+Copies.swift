@@ -188,7 +188,7 @@ extension VolumeFileService {
     /// The folder of a volume in the trash that takes these bytes; nil if the cluster has no trash.
     func trashFolder(for bytes: Int64, replacedBy access: VolumeAccess, _ permit: VolumePermit) async throws -> String?
     {
-        guard await content.replica.state.mayUse(.trash) else { return nil }
+        guard await content.replica.state.hasNewestFormat else { return nil }
         let command = Command.trash(.trashVolumeFiles(access: access, time: content.now()))
         if let refusal = try await content.replica.propose(command).refusal { throw refusal }
         guard let volume = try await self.permit(access).trashed else { throw Self.expiredTicket }

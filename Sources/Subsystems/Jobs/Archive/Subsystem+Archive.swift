@@ -42,11 +42,7 @@ struct ArchiveController: LeaderController {
     }
 
     func steps(_ view: LeaderView) -> [LeaderStep] {
-        guard view.state.mayUse(.jobArchive) else { return [] }
-        var newLimits = limits(after: view.state.limits)
-        if !view.state.mayUse(.workerViews) {
-            newLimits.liveJobs = min(newLimits.liveJobs, StateLimits.maximumJobsWithoutViews)
-        }
+        let newLimits = limits(after: view.state.limits)
         if newLimits != view.state.limits { return [.propose(.job(.configure(newLimits)), notice: "limits.changed")] }
         return view.state.surplusJobCount > 0 ? [.propose(.job(.archive))] : []
     }

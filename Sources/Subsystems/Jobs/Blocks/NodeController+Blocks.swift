@@ -7,11 +7,9 @@ extension NodeController {
     /// The command that leases more tasks to run after `record`; empty unless the array's tasks are known to be short.
     func leaseCommands(after record: JobRecord, _ state: ClusterState) -> [Command] {
         guard record.fitsBlock, record.resumption == nil, let array = record.parent,
-            !record.usesAddressLease || state.has(.addressLeases),
             case let count = blockSizes.extraTaskCount(for: array), count > 0
         else { return [] }
-        let command = Command.flow(.leaseTasks(after: record.id, count: count, node: node, time: now()))
-        return state.versionRefusal(to: command) == nil ? [command] : []
+        return [.flow(.leaseTasks(after: record.id, count: count, node: node, time: now()))]
     }
 
     /// Whether a task that waits in a block may still start without a new decision of the scheduler.

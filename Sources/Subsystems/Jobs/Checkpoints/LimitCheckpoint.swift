@@ -99,7 +99,7 @@ extension JobRunner {
     func advanceLimitCheckpoint(_ record: JobRecord, in state: ClusterState, at moment: Timestamp) {
         guard let status = container, status.exit == nil, status.limitCheckpoint.alarm != nil else { return }
         let isPossible =
-            state.has(.keptCheckpoints) && state.attemptOwner(of: record).isContinuable
+            state.hasNewestFormat && state.attemptOwner(of: record).isContinuable
             && record.specification.checkpointsAtTimeLimit && supportsCheckpoints(of: record)
             && record.incarnation == status.key.incarnation
             && (record.state == .running || record.state == .checkpointing)

@@ -74,7 +74,7 @@ import Waiting
         let exited = JobCommand.exited(
             job: key.job,
             incarnation: key.incarnation,
-            exit: await compatibleExit(end.exit),
+            exit: end.exit,
             consumed: end.cpuTime,
             time: end.time,
             vcpus: end.availableVCPUs,
@@ -91,11 +91,5 @@ import Waiting
         await runner.discard(key)
         await controller.allocateCPUs()
         await controller.reconcile([key.job])
-    }
-
-    /// Replaces an exit that older agents in the cluster could not decode.
-    private func compatibleExit(_ exit: ContainerExit) async -> ContainerExit {
-        guard exit == .shutdown else { return exit }
-        return await newestState.mayUse(.shutdownExits) ? exit : .lost
     }
 }

@@ -37,9 +37,7 @@ extension JobRunner {
             var wire = wire(use, on: device, share: share)
             if let idle = idleTime(use, on: device.sample.index, atLeast: gpuHost.gpus.configuration.idleTime) {
                 wire.idleSeconds = idle.inSeconds
-                // Wait until all agents are upgraded, since older ones would not record that the job's owner must be
-                // notified by email.
-                if container?.gpus.isIdleReported == false, state.mayUse(.idleGPUNotices) {
+                if container?.gpus.isIdleReported == false {
                     container?.gpus.isIdleReported = true
                     Task(name: "job.note") { await recordEvent(.gpuIdle(device.sample.index, on: node, for: idle)) }
                 }

@@ -67,8 +67,7 @@ extension Command {
         in state: ClusterState,
         at time: Timestamp
     ) -> [Command] {
-        guard state.mayUse(.failureMessages),
-            let message = state.job(key.job)?.specification.storableFailureMessage(from: text)
+        guard let message = state.job(key.job)?.specification.storableFailureMessage(from: text)
         else { return [] }
         return [.function(.explainFailure(job: key.job, incarnation: key.incarnation, message: message, time: time))]
     }

@@ -9,7 +9,6 @@ struct NamesHook: JobHook {
         if let queue = job.scheduling.queue {
             plan.specification.environment.add(defaults: ["GODWIT_QUEUE": queue.rawValue])
         }
-        if job.runsOnNodeFiles { plan.addsUserEntries = await context.newestState.mayUse(.userDatabases) }
         // Such a job never migrates, so the name stays correct.
         guard job.usesHostNetwork, job.container.hostname == nil, record.member == nil else { return }
         plan.specification.container.hostname = context.node.rawValue

@@ -25,7 +25,7 @@ struct OutputHook: JobHook {
         // The agent is stopping, and the next one stores the output from the layer.
         if Task.isCancelled { return [] }
         let state = await context.newestState
-        let outcome = report.map { OutputOutcome($0, of: record, key, enforcesStageOut: state.mayUse(.keptFiles)) }
+        let outcome = report.map { OutputOutcome($0, of: record, key, enforcesStageOut: state.hasNewestFormat) }
         var kept: KeptFiles?
         // Read the record again, since storing may take hours.
         if let newest = await self.record(of: key, in: context),
@@ -35,12 +35,8 @@ struct OutputHook: JobHook {
             kept = await host.keepFiles(of: key, for: newest, scope, near: outcome?.missingRequired.first)
         }
         let time = context.now()
-        var commands = outcome?.commands(nearby: kept?.nearby ?? [], in: state, at: time) ?? []
-        if kept != nil, case let command = Command.flow(.keepFiles(job: key.job, time: time)),
-            state.versionRefusal(to: command) == nil
-        {
-            commands.append(command)
-        }
+        var commands = outcome?.commands(nearby: kept?.nearby ?? [], at: time) ?? []
+        if kept != nil, state.hasNewestFormat { commands.append(.flow(.keepFiles(job: key.job, time: time))) }
         return commands
     }
 

@@ -36,7 +36,7 @@ struct OutputOutcome {
     var failsJob: Bool { report.failure != nil || !missingRequired.isEmpty || !report.omissions.isEmpty }
 
     /// The commands that tell the state; `nearby` is what the job has written near the first missing path.
-    func commands(nearby: [String], in state: ClusterState, at time: Timestamp) -> [Command] {
+    func commands(nearby: [String], at time: Timestamp) -> [Command] {
         func note(_ event: JobEvent) -> Command { .recordEvent(event, of: key.job, at: time) }
         var commands = [Command]()
         if report.failure == nil, record.specification.files.output == nil {
@@ -48,12 +48,7 @@ struct OutputOutcome {
         guard !sentence.isEmpty else { return commands }
         let job = key.job
         let incarnation = key.incarnation
-        let warning = Command.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: time))
-        if state.versionRefusal(to: warning) == nil {
-            commands.append(warning)
-        } else if !failsJob {
-            commands.append(note(JobEvent(.warned, sentence)))
-        }
+        commands.append(.flow(.warnOfOutput(job: job, incarnation: incarnation, sentence: sentence, time: time)))
         if failsJob {
             commands.append(.flow(.keepOutput(job: job, incarnation: incarnation, sentence: sentence, time: time)))
         }

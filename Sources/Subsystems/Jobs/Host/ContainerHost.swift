@@ -77,8 +77,6 @@ package struct ContainerPlan: Sendable {
     var gangMember: ContainerMember?
     /// Further lines for `/etc/hosts`.
     var hosts = ""
-    /// Whether a container with the node's programs gets entries for its user in `/etc/passwd` and `/etc/group`.
-    var addsUserEntries = false
     /// The folders of the job's volumes, or the reason that it may not mount them.
     var volumes: Result<[VolumeFolder], Refusal> = .success([])
     /// The init container or sidecar that `specification` describes; nil for the job's main container.

@@ -36,7 +36,7 @@ package protocol MigrationHost: CheckpointHost {
     /// Whether a container holds file locks in a mount, so that it must end before the destination resumes the job.
     func holdsLocks(_ key: ContainerKey) -> Bool
     /// Throws if a migration would harm the container's open files; returns ``holdsLocks(_:)``.
-    func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool
+    func requireMigratableFiles(of key: ContainerKey) async throws -> Bool
     /// Flushes a frozen container's writes to its file servers, and records its locked files in the dump.
     func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws
     /// Throws if another program has used the locked files since the flush.

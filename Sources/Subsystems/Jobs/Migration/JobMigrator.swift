@@ -63,14 +63,13 @@ import JobModel
             let postCopyTotals = runner.migrationStatistics.take()
             let sent = postCopyTotals?.sent ?? migration.handover?.bytes ?? .zero
             runner.runOperation(.report) { [self] in
-                let wait = await newestState.mayUse(.lockMigration) ? postCopyTotals?.pageWait : nil
                 await report([
                     .migration(
                         .migrationDrained(
                             job: record.id,
                             number: migration.number,
                             sent: sent,
-                            pageWait: wait,
+                            pageWait: postCopyTotals?.pageWait,
                             time: now()
                         )
                     )

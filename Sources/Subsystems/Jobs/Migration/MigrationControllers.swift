@@ -35,7 +35,6 @@ struct RescueController: LeaderController {
     var plan = RescuePlan()
 
     mutating func steps(_ view: LeaderView) -> [LeaderStep] {
-        guard view.state.has(.migrations) else { return [] }
         // On a single node the only rescue is preemption, which helps only if a job is queued.
         guard !view.state.isSingleNode || view.state.jobCount(in: .queued) > 0 else { return [] }
         let steps = plan.steps(view.state, suspects: view.suspects, now: view.now)

@@ -19,8 +19,6 @@ actor MigrationSourceShell {
         var cpuLimit: VCPUCount?
         /// The destination node; nil if a previous agent began the migration and the local state does not show it.
         var destination: NodeID?
-        /// Whether some agents cannot migrate file locks and SQLite databases yet.
-        var hasOlderNodes: Bool
     }
 
     /// The source's proposals to the replicated log; each is retried until its outcome is known.
@@ -151,7 +149,7 @@ actor MigrationSourceShell {
         switch effect {
         case .prepare:
             begin(.preparing, then: .prepared) { [self] in
-                _ = try await host.requireMigratableFiles(of: key, hasOlderNodes: subject.hasOlderNodes)
+                _ = try await host.requireMigratableFiles(of: key)
                 let isLazy = await core.request.usesPostCopy
                 await keep(
                     try await host.prepareMigration(key, specification: subject.specification, isLazy: isLazy)
@@ -163,7 +161,7 @@ actor MigrationSourceShell {
                 try await earlyDump.waitUntilReady()
                 try await host.freeze(key)
                 await didFreeze()
-                let hasLocks = try await host.requireMigratableFiles(of: key, hasOlderNodes: subject.hasOlderNodes)
+                let hasLocks = try await host.requireMigratableFiles(of: key)
                 return hasLocks ? .frozenWithLocks : .frozen
             }
         case .liftQuota:

@@ -72,8 +72,7 @@ import Transport
                     key: key,
                     specification: record?.specification ?? placeholderJob,
                     cpuLimit: cpuLimit,
-                    destination: destination,
-                    hasOlderNodes: await !newestState.mayUse(.lockMigration)
+                    destination: destination
                 ),
                 proposals: proposals(of: key, migration: number, host),
                 host: host,

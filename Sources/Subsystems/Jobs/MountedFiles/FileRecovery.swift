@@ -81,12 +81,10 @@ import Replication
         let origin = record.resumption?.origin ?? .recovery
         let rule = plan.specification.checkpoint.onConflict
         // Until all nodes know doubts, a job can only wait for its user's word.
-        guard state.mayUse(.resultDoubts) else {
+        guard state.hasNewestFormat else {
             return FileFindings.action(rule ?? .wait, for: origin, isAccepted: origin == .named)
         }
-        // A single node that has not raised its state format yet does not store the word.
-        let isAnswer = !state.has(.resultDoubts) && origin == .named && rule != nil
-        let isAccepted = state.attemptOwner(of: record).doubts?.acceptsFiles == true || isAnswer
+        let isAccepted = state.attemptOwner(of: record).doubts?.acceptsFiles == true
         return FileFindings.action(rule, for: origin, isAccepted: isAccepted)
     }
 

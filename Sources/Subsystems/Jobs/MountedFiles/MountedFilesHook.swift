@@ -34,7 +34,7 @@ struct MountedFilesHook: JobHook {
         if case .signalled(_, isOutOfMemory: true) = exit, record.specification.failsOnOOM {
             lines.append("error: Detected an oom-kill event. A process ran out of memory; request more.")
         }
-        if state.has(.keptCheckpoints) { lines += owner.continuationLines(after: exit, at: context.now()) }
+        if state.hasNewestFormat { lines += owner.continuationLines(after: exit, at: context.now()) }
         guard !lines.isEmpty else { return [] }
         await host.waitForJournalEnd(of: key)
         do {

@@ -38,7 +38,7 @@ package final class MountMonitor: Sendable {
         var isDiskTemporary = state.node(node)?.machineRank != nil && paths.contains(where: \.isWritten)
         // Only the leader has the machine's class, and only a leader with this feature knows the query.
         if isDiskTemporary {
-            isDiskTemporary = state.has(.resultDoubts) ? try await replica.answer(MachineDiskQuery(), for: node) : false
+            isDiskTemporary = state.hasNewestFormat ? try await replica.answer(MachineDiskQuery(), for: node) : false
         }
         for requiredPath in paths {
             let pathState = try await self.state(of: requiredPath, isDiskTemporary: isDiskTemporary)

@@ -129,7 +129,7 @@ actor OutputCopier {
         query.current = progress.placements.first { $0.sites == sites }?.keeper
         query.isFailing = query.current.flatMap { failingSince[$0.node] }.map { $0 + Self.failureLimit < .now } ?? false
         // An agent of an earlier release keeps no copies.
-        let isPossible = await context.replica.mayUse(.outputCopies)
+        let isPossible = await context.replica.hasNewestFormat
         let chosen = isPossible ? try await context.replica.answer(query, for: context.node, retries: false) : nil
         if let index = progress.placements.firstIndex(where: { $0.sites == sites }) {
             guard progress.placements[index].keeper != chosen else { return }

@@ -20,10 +20,8 @@ extension JobRunner {
             let command = Command.volume(
                 .volumeFilled(job: key.job, incarnation: key.incarnation, name: status.fullVolume, time: now())
             )
-            if state.versionRefusal(to: command) == nil {
-                runOperation(.pause) { [self] in await report([command]) }
-                return true
-            }
+            runOperation(.pause) { [self] in await report([command]) }
+            return true
         }
         guard !isReported || !isApplied else { return false }
         runOperation(.pause) { [self] in

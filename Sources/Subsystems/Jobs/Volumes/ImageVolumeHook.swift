@@ -13,7 +13,7 @@ struct ImageVolumeHook: JobHook {
     let volumes: VolumeHook
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
-        guard record.instance != nil, let stateFolder, await context.newestState.has(.imageVolumes),
+        guard record.instance != nil, let stateFolder, await context.newestState.hasNewestFormat,
             case let folders = record.specification.unkeptFolders(among: plan.image?.volumes ?? []), !folders.isEmpty
         else { return }
         let space = try await tryOnThread { try FileSystem.space(at: stateFolder) }

@@ -28,7 +28,7 @@ actor MissingVolumeCheck: Service {
     private func checkIfDue() async throws {
         let state = await replica.state
         let storages = state.volumes.storages
-        guard nextCheck <= .now || storages != checkedStorages, state.mayUse(.lostData),
+        guard nextCheck <= .now || storages != checkedStorages, state.hasNewestFormat,
             await replica.isCurrent(on: node)
         else { return }
         checkedStorages = storages

@@ -58,7 +58,7 @@ struct BundleBuilder {
         let bounding = granted.map { "CAP_" + $0 }
         let capabilities = user.uid == 0 ? bounding : []
         var nodeMounts = image.key.isNodeRoot ? NodeRootImage.mounts : []
-        if image.key.isNodeRoot, request.addsUserEntries, privileges.isRoot {
+        if image.key.isNodeRoot, privileges.isRoot {
             nodeMounts += UserDatabase.mounts(for: user, in: folder)
         }
         // Mask the agent's folder as a whole: a restore needs each masked path, and only some nodes have a CA in it.

@@ -124,7 +124,7 @@ extension ContainerRuntime {
         // In a user namespace, the mounts that mask folders of /proc and /sys stay in the dump. If they were left out,
         // they would be restored from folders on the node, whose mount flags (such as nodev) CRIU cannot clear in a
         // user namespace.
-        let masks = specification.hasUserNamespace ? "" : try await maskOptions(of: process.identity.pid)
+        let masks = specification.hasUserNamespace ? "" : try maskOptions(of: process.identity.pid)
         let work = Task(name: "checkpoint \(id)") { try await dump(id, folder, group, options, masks, cancellation) }
         return try await withTaskCancellationHandler {
             try await work.value
@@ -158,10 +158,10 @@ extension ContainerRuntime {
     }
 
     /// Returns CRIU's options for ``MaskedFolders``; empty if the process has exited, which the dump then reports.
-    private func maskOptions(of pid: Int32) async throws -> String {
+    private func maskOptions(of pid: Int32) throws -> String {
         guard let text = try? FileSystem.read("/proc/\(pid)/mountinfo", limit: 64 << 20) else { return "" }
         let mounts = try MountEntry.parse(text.span)
-        return MaskedFolders.dumpOptions(mounts: mounts, leavesOut: await omitsMasks())
+        return MaskedFolders.dumpOptions(mounts: mounts)
     }
 
     private func dump(

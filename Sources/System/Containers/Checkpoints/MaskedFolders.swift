@@ -17,14 +17,14 @@ enum MaskedFolders {
     /// Options for the dump of a container with these mounts.
     ///
     /// A mask from an earlier restore is always declared, because CRIU rejects an undeclared external mount.
-    static func dumpOptions(mounts: [MountEntry], leavesOut: Bool) -> String {
+    static func dumpOptions(mounts: [MountEntry]) -> String {
         all.filter { folder in
             let found = mounts.filter { $0.mountPoint == folder }
             guard found.count == 1, let mount = found.first else { return false }
             let isRuncMask = mount.fileSystem == "tmpfs" && mount.root == "/" && mount.options.contains("ro")
             // Since runc 1.3.6 the masks share one tmpfs, and CRIU would make only one of them read-only again.
             let isShared = mounts.count { $0.device == mount.device } > 1
-            return isRuncMask ? leavesOut && !isShared : FileSystem.name(of: mount.root) == key(of: folder)
+            return isRuncMask ? !isShared : FileSystem.name(of: mount.root) == key(of: folder)
         }.map { "external mnt[\($0)]:\(key(of: $0))\n" }.joined()
     }
 

@@ -20,22 +20,9 @@ extension ContainerRuntime {
     package static func hasLocks(images: String) -> Bool { MountedFiles.read(in: images)?.hasLocks ?? false }
 
     /// Throws if a migration would harm the container's locks or databases; returns ``holdsLocks(_:)``.
-    ///
-    /// `hasOlderNodes` says whether the cluster has agents that cannot migrate locks or databases.
-    package func requireMigratableFiles(of id: ContainerID, hasOlderNodes: Bool) async throws -> Bool {
+    package func requireMigratableFiles(of id: ContainerID) async throws -> Bool {
         try await tryOnThread { [self] in
             let files = try processFiles(of: id)
-            if hasOlderNodes,
-                let file = files.first(where: {
-                    $0.hasExternalLock || $0.backing == .layer && $0.database() == .certain
-                })
-            {
-                throw ContainerError(
-                    .checkpointObstructed,
-                    "Older agents cannot migrate a job with a file lock or an SQLite database, such as \(file.path).",
-                    remedy: "Upgrade all nodes first."
-                )
-            }
             guard files.contains(where: \.hasExternalLock) else { return false }
             try requireUncontended(files, of: id)
             return true

@@ -147,7 +147,6 @@ def _parser() -> argparse.ArgumentParser:
     add("job", help="its name, number or id")
     add("folder", nargs="?", default=".", help="the folder to write into, usually the project's")
     add("--replace", action="store_true", help="move files that you have made or edited aside")
-    add("--overwrite", dest="replace", action="store_true", help=argparse.SUPPRESS)
 
     ssh = commands.add_parser("ssh", help="Reach your jobs and workspaces with ssh, scp, rsync and editors.")
     verbs = ssh.add_subparsers(required=True, metavar="COMMAND")

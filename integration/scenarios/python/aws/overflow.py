@@ -70,7 +70,7 @@ class Function:
         return self.cluster.godwit("function", "call", self.name, path, *words, status=status)
 
     def begin(self, *words: str) -> str:
-        return self.call("--no-wait", *words).strip()
+        return self.call("--detach", *words).strip()
 
 
 @with_aws
@@ -82,9 +82,9 @@ def same_everywhere(cluster: Cluster, aws: AWS) -> None:
     function = Function(cluster, "same", script, secrets=[{"name": "word", "to": "/run/word"}], parameters=parameters)
     for place in ("cluster", "lambda", "batch"):
         call = function.begin("--on", place)
-        expect_equal("the result", cluster.godwit("function", "result", call), f"hellohunter2 {place}\n")
+        expect_equal("the result", cluster.godwit("function", "fetch", call), f"hellohunter2 {place}\n")
         expect_equal("the log", cluster.godwit("job", "logs", call), "logged\n")
-        expect_equal("the place", cluster.ask("function", "result", call)["call"]["place"], place)
+        expect_equal("the place", cluster.ask("function", "fetch", call)["call"]["place"], place)
         said = function.call("--on", place, "--set", "CODE=3", status=1)
         expect("exit code 3" in said, said)
     expect("its caller chose" in cluster.godwit("job", "explain", call), "the history lacks the reason")
@@ -102,7 +102,7 @@ def only_when_late(cluster: Cluster, aws: AWS) -> None:
         keys = {"account": "serial", "objective": {"cpuTime": "4s", "deadline": deadline}}
         function = Function(cluster, f"burst{count}", script, **keys)
         calls = [function.begin() for _ in range(count)]
-        places = [cluster.godwit("function", "result", call).strip() for call in calls]
+        places = [cluster.godwit("function", "fetch", call).strip() for call in calls]
         expect_equal(f"the places with a deadline of {deadline}", set(places), wanted)
         expect_equal("the invocations", aws.requests("invocations"), places.count("lambda"))
     cluster.admin("account", "set", "serial", "--jobs", "none")
@@ -128,7 +128,7 @@ def cancellation(cluster: Cluster, aws: AWS) -> None:
         eventually("the first line", lambda call=call: cluster.godwit("job", "logs", call) and aws.programs("776"))
         cluster.godwit("job", "cancel", call)
         eventually("the end of the program", lambda: not aws.programs("776"), 20)
-        said = cluster.godwit("function", "result", call, status=1)
+        said = cluster.godwit("function", "fetch", call, status=1)
         expect("cancelled" in said.lower(), said)
 
 
@@ -140,7 +140,7 @@ def agent_restart(cluster: Cluster, aws: AWS) -> None:
         call = function.begin("--on", place)
         eventually("the first line", functools.partial(cluster.godwit, "job", "logs", call))
         restart(cluster)
-        result = eventually("the result", functools.partial(cluster.godwit, "function", "result", call))
+        result = eventually("the result", functools.partial(cluster.godwit, "function", "fetch", call))
         expect_equal("the result", result, "done\n")
         expect_equal("the log", cluster.godwit("job", "logs", call), "one\ntwo\n")
         expect_equal(f"the number of {action}", aws.requests(action), 1)

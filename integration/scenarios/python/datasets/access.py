@@ -19,7 +19,7 @@ def grants(cluster: Cluster) -> None:
     job = bob.submit("reader", "scans", HOLD, account="lab", output={"dataset": "result"})
     bob.await_log(job)
     bob.run(f"job checkpoint {job}")
-    bob.run(f"dataset get scans {cluster.folder}/allowed")
+    bob.run(f"dataset fetch scans {cluster.folder}/allowed")
 
     for user in (colleague, auditor):
         user.refused(f"job logs {job}", "may not read")
@@ -28,9 +28,9 @@ def grants(cluster: Cluster) -> None:
         user.refused_job("scans", "no dataset")
         user.refused(f"job exec {job} -- /bin/sh -c true")
         user.refused(f"job cp {job}:/data {target}")
-        user.refused(f"checkpoint export {job} --file {target}")
+        user.refused(f"checkpoint export {job} --out {target}")
     for user in (stranger, auditor, User(cluster, ADMINISTRATOR)):
-        user.refused(f"dataset get scans {target}")
+        user.refused(f"dataset fetch scans {target}")
     for line in (f"job logs {job}", "dataset show scans", "dataset lineage scans@1", f"dataset lineage --job {job}"):
         stranger.refused(line)
     expect(not any(stranger.ask("dataset list").values()) and not (target / MARKER).exists(), "eve sees the dataset")
@@ -41,7 +41,7 @@ def grants(cluster: Cluster) -> None:
     expect(ada.ask("dataset revoke scans --user bob")["stoppedJobs"] == 1, "the revocation stops no job")
     bob.await_state(job, "failed", "has ended")
     expect(bob.ask(f"job show {job}").get("checkpoints"), "the checkpoint is deleted")
-    bob.refused(f"checkpoint export {job} --file {target}", "may not read")
+    bob.refused(f"checkpoint export {job} --out {target}", "may not read")
     bob.refused(f"job restart {job} --from-checkpoint", "no dataset")
     bob.refused(f"job logs {job}", "may not read")
     bob.refused(f"job restart {job}", "no dataset")

@@ -58,7 +58,7 @@ def expect_failure(user: User, dataset: str, node: str, because: str) -> None:
 def expect_download(user: User, dataset: str, folder: Path) -> dict[str, Any]:
     copy = user.cluster.folder / "copy"
     shutil.rmtree(copy, ignore_errors=True)
-    reply = user.ask(f"dataset get {dataset} {copy}")
+    reply = user.ask(f"dataset fetch {dataset} {copy}")
     subprocess.run(["diff", "--recursive", "--no-dereference", folder, copy], check=True)
     return reply
 
@@ -155,8 +155,8 @@ def mistakes(cluster: Cluster) -> None:
     ada.refused("dataset show odd")
     ada.run(f"dataset create odd {folder}")
     ada.refused(f"dataset create odd {folder}", "dataset update")
-    ada.refused(f"dataset get odd {folder}", "exists")
-    bo.refused(f"dataset get odd {folder}-copy", "no dataset")
+    ada.refused(f"dataset fetch odd {folder}", "exists")
+    bo.refused(f"dataset fetch odd {folder}-copy", "no dataset")
     cluster.introduce("bo")
     ada.run("dataset grant odd --user bo")
     expect_download(bo, "odd", folder)
@@ -180,7 +180,7 @@ def resumption(cluster: Cluster) -> None:
     interrupt(line, "north1/state/datasets/big/*/part/large")
     replies = [ada.ask(line)]
     shutil.rmtree(cluster.folder / "copy", ignore_errors=True)
-    interrupt(f"dataset get big {cluster.folder}/copy", "copy.part-*/large")
+    interrupt(f"dataset fetch big {cluster.folder}/copy", "copy.part-*/large")
     replies.append(expect_download(ada, "big", folder))
     expect(all(int(reply["transferredBytes"]) < 149 * MIB for reply in replies), f"one began anew: {replies}")
     ada.run("dataset remove big")

@@ -85,7 +85,7 @@ def withdrawal(cluster: Cluster) -> None:
     carl.await_state("predict", "failed", "derived from scans@1")
     carl.refused_job("model", "invalid")
     eventually("the deletion of kept files", lambda: not bob.ask("output list broken").get("files"))
-    for line in (f"dataset get model {cluster.folder}/taken", "job logs predict"):
+    for line in (f"dataset fetch model {cluster.folder}/taken", "job logs predict"):
         carl.refused(line, "invalid")
     expect(any("model@1 is invalid" in line for line in carl.ask("status")["warnings"]), "carl is not told")
     eventually("the end of the withdrawal", lambda: "unfinished" not in carl.run("dataset show model"))
@@ -177,7 +177,7 @@ def kept_output(cluster: Cluster) -> None:
     eventually("the deletion of the job", lambda: bob.run("job show keeper", status=3), seconds=150)
     bob.refused(fetch, "may not read")
     expect(bob.ask("dataset lineage --job keeper")["jobs"][0]["destinations"] == [folder], "its record is gone")
-    bob.run("output discard keeper")
+    bob.run("output remove keeper")
     cluster.admin("account", "remove", "team")
 
 
@@ -243,7 +243,7 @@ def exported_checkpoints(cluster: Cluster) -> None:
     admin.upload("create moved")
     admin.await_log(admin.submit("exported", "moved", HOLD))
     admin.run("job checkpoint exported --stop")
-    admin.run(f"checkpoint export exported --file {file}")
+    admin.run(f"checkpoint export exported --out {file}")
     admin.upload("update moved", "second")
     admin.run(f"checkpoint import {file} --name imported")
     expect(admin.ask("dataset withdraw moved@1 --yes")["stoppedJobs"] == 2, "the imported job has another version")
@@ -304,7 +304,7 @@ def mail(cluster: Cluster) -> None:
     dora.log_in("--browser")
     ada, _ = shared(cluster, "survey")
     ada.run("dataset grant survey --account physics")
-    dora.godwit("dataset", "get", "survey", cluster.folder / "survey")
+    dora.godwit("dataset", "fetch", "survey", cluster.folder / "survey")
     ada.run("dataset withdraw survey --all-versions --yes")
     eventually("the mail", lambda: "survey@1 was withdrawn by ada" in box.read_text())
     expect(box.read_text().count("To: dora@example.org") == 1, box.read_text())

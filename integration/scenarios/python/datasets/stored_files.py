@@ -60,9 +60,9 @@ def own_files(cluster: Cluster) -> None:
     volume.command("put", source, "in/")
     expect("in/note" in volume.command("ls", "in") and volume.command("get", "in/note", "-") == "mine", "it is lost")
     for user in ("bo", ADMINISTRATOR):
-        expect_refused(cluster, "has no volume", "volume", "get", "private", "in/note", "-", user=user)
+        expect_refused(cluster, "has no volume", "volume", "fetch", "private", "in/note", "-", user=user)
     (volume.folder / "out").symlink_to(source.parent)
-    expect_refused(cluster, "is a link", "volume", "get", "private", "out/note", "-")
+    expect_refused(cluster, "is a link", "volume", "fetch", "private", "out/note", "-")
     expect_refused(cluster, "without '..'", "volume", "put", "private", str(source), "../note")
 
 
@@ -85,7 +85,7 @@ def single_files(cluster: Cluster) -> None:
         back = cluster.folder / f"back-{storage}"
         volume.command("get", "/deep/er/large.bin", back)
         expect(back.read_bytes() == large, "the download differs")
-        expect_refused(cluster, "--replace", "volume", "get", volume.name, "a b.txt", str(back))
+        expect_refused(cluster, "--replace", "volume", "fetch", volume.name, "a b.txt", str(back))
         listed = cluster.ask("volume", "ls", volume.name, "deep/er", user="ada")["entries"]
         expect([entry["path"] for entry in listed] == ["deep/er/large.bin", "deep/er/new"], f"it lists {listed}")
         expect(int(volume.show()["usedBytes"]) > len(large), "its use is not reported")
@@ -110,7 +110,7 @@ def odd_entries(cluster: Cluster) -> None:
     (volume.folder / os.fsdecode(b"\xff")).touch()
     refusals = {"file": "is a link", "folder/kept": "is a link", "pipe": "is a pipe", "pipe/x": "is a pipe"}
     for path, words in (refusals | {"../x": "without '..'", "none": "has no 'none'", "new/x": "is a file"}).items():
-        expect_refused(cluster, words, "volume", "get", "odd", path, "-")
+        expect_refused(cluster, words, "volume", "fetch", "odd", path, "-")
     expect_refused(cluster, "is a link", "volume", "put", "odd", str(source), "folder/kept", "--replace")
     listing = volume.command("ls")
     expect("\x1b" not in listing and len(listing.splitlines()) == 7, f"it lists {listing!r}")
@@ -221,10 +221,10 @@ def save_and_restore(cluster: Cluster) -> None:
     cluster.godwit("dataset", "grant", "backup", "--user", "bo", user="ada")
     cluster.godwit("volume", "restore", "theirs", "backup@1", user="bo")
     expect_refused(cluster, "may only read", "volume", "save", "theirs", "backup", user="bo")
-    got = cluster.attempt("dataset", "get", "backup@1", cluster.folder / "whole", user="bo")
+    got = cluster.attempt("dataset", "fetch", "backup@1", cluster.folder / "whole", user="bo")
     expect(tree(cluster.folder / "whole") == first and "links may lead out" in got.stderr, f"it said {got}")
     target = cluster.folder / "one-file"
-    cluster.godwit("dataset", "get", "backup@1", target, "--file", "data/big", user="bo")
+    cluster.godwit("dataset", "fetch", "backup@1", target, "--file", "data/big", user="bo")
     expect((target.read_bytes(), False) == first["data/big"], "the single file differs")
     note(cluster.godwit("dataset", "ls", "backup", "-r", user="bo"))
 
@@ -356,7 +356,7 @@ def archives(cluster: Cluster) -> None:
             script = 'tar -c --format "$0" -C "$1" . | curl -sS --fail-with-body -H "@$2" -X POST -T - "$3"'
             url = f"{client.url}api/v1/datasets/{style}/versions?create=true"
             subprocess.run(["sh", "-c", script, style, folder, headers, url], check=True, stdout=subprocess.DEVNULL)
-            cluster.godwit("dataset", "get", style, cluster.folder / style, user="ada")
+            cluster.godwit("dataset", "fetch", style, cluster.folder / style, user="ada")
             expect(tree(cluster.folder / style) == tree(folder), f"the {style} archive has changed")
         for path in (".env", "deep/.git/config", "deep/kept"):
             local(cluster, f"private/{path}", b"text")

@@ -27,7 +27,7 @@ def make_folder(cluster: Cluster, name: str, files: dict[str, str]) -> Path:
 
 def download(user: User, dataset: str) -> dict[str, str]:
     folder = user.cluster.folder / "downloads" / str(time.monotonic_ns())
-    user.run(f"dataset get {dataset} {folder}")
+    user.run(f"dataset fetch {dataset} {folder}")
     return {str(path.relative_to(folder)): path.read_text() for path in folder.rglob("*") if path.is_file()}
 
 

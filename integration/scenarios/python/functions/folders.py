@@ -67,7 +67,7 @@ class Function:
         eventually(f"{count} {kind} calls of {self.name}", lambda: self.count(kind) >= count, seconds)
 
     def calls(self) -> list[dict[str, Any]]:
-        return self.cluster.ask("function", "show", self.name, "--calls", 1000).get("calls", [])
+        return self.cluster.ask("function", "show", self.name, "--limit", 1000).get("calls", [])
 
     def expect_only(self, count: int) -> None:
         """After a listing that began later, there are still so many calls and no backlog."""
@@ -166,8 +166,8 @@ def callers(cluster: Cluster) -> None:
     expect(function.command("call", "--sample", "sample.txt") == "sample", "the sample has no result")
     file.write_text("mine")
     expect(function.command("call", file, user="ada") == "mine", "a caller has no result")
-    call = function.command("call", file, "--set", "TIMES=2", "--no-wait", user="ada").strip()
-    cluster.godwit("function", "result", call, "--to", saved, user="ada")
+    call = function.command("call", file, "--set", "TIMES=2", "--detach", user="ada").strip()
+    cluster.godwit("function", "fetch", call, saved, user="ada")
     expect(sorted(os.listdir(saved)) == ["1", "2"], "the results were not saved")
     expect("exit code 1" in function.command("call", file, "--set", "TIMES=3", user="ada", status=1), "no failure")
     expect("up to 3" in function.command("call", file, "--set", "TIMES=4", user="ada", status=1), "a wrong value")

@@ -49,10 +49,10 @@ def from_zero(cluster: Cluster) -> None:
     function.drop("a")
     function.await_count("completed", 1, 120)
     eventually("the end of the machine", lambda: not machines(cluster), 120)
-    call = json.loads(function.command("call", function.inbox / "a", "--no-wait", "-o", "json"))["call"]["id"]
+    call = json.loads(function.command("call", function.inbox / "a", "--detach", "-o", "json"))["call"]["id"]
     function.await_count("completed", 2, 120)
     eventually("the end of the second machine", lambda: not machines(cluster), 120)
-    expect(cluster.godwit("function", "result", call) == "data", "the result has gone with its machine")
+    expect(cluster.godwit("function", "fetch", call) == "data", "the result has gone with its machine")
     function.expect_only(2)
 
 

@@ -36,9 +36,9 @@ def commands(cluster: Cluster) -> None:
         for words, remedy in (
             (("job", "checkpoint", "whole[1]"), "'whole'"),
             (("job", "restore", "whole[1]"), "'whole'"),
-            (("checkpoint", "rm", "whole[1]", 1), "'whole'"),
+            (("checkpoint", "remove", "whole[1]", 1), "'whole'"),
             (("job", "migrate", "whole"), "'whole[0]'"),
-            (("checkpoint", "export", "whole", "--file", ring.folder / "tar"), "--stop"),
+            (("checkpoint", "export", "whole", "--out", ring.folder / "tar"), "--stop"),
         ):
             done = cluster.attempt(*words)
             expect(done.returncode and remedy in done.stderr, f"{words}: {done.stderr}")
@@ -55,10 +55,10 @@ def commands(cluster: Cluster) -> None:
         ring.command("restore", "--generation", 1)
         ring.await_progress()
         expect(ring.trace()[-1].number < len(ring.trace()), "it did not go back")
-        cluster.godwit("checkpoint", "rm", "whole", 1)
+        cluster.godwit("checkpoint", "remove", "whole", 1)
         cluster.godwit("trash", "restore", "whole")
         expect(generations(cluster, "whole") == [("whole", 1), ("whole", 2)], "it is not restored")
-        cluster.godwit("checkpoint", "rm", "whole", 1)
+        cluster.godwit("checkpoint", "remove", "whole", 1)
         cluster.godwit("trash", "empty", "whole", "--yes")
         expect(generations(cluster, "whole[2]") == [("whole[2]", 2)], "a part is left")
         ring.finish()

@@ -93,7 +93,7 @@ def new_leader(cluster: Cluster) -> None:
         job.await_settled()
     source = job.driver()
     with fault(source, "checkpoint.hold"):
-        job.command("migrate", "--to", other(source).node, "--no-wait")
+        job.command("migrate", "--to", other(source).node, "--detach")
         await_held(source, "checkpoint")
         leader.kill()
     eventually("another leader", lambda: cluster.leader() is not leader)

@@ -40,7 +40,7 @@ def crash(victim: str, step: str) -> Callable[[Cluster], None]:
             if not pattern:
                 holds.enter_context(fault(sides[side], f"{step}.hold"))
             # An agent that was just restarted may still be suspected.
-            eventually("a migration", lambda: job.command("migrate", "--to", sides["destination"].node, "--no-wait"))
+            eventually("a migration", lambda: job.command("migrate", "--to", sides["destination"].node, "--detach"))
             if pattern:
                 eventually(step, lambda: has_file(cluster, job, sides[side], pattern), pause=0.01)
             else:

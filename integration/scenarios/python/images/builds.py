@@ -82,7 +82,7 @@ class Build:
 
     def layout(self) -> Path:
         self.end()
-        self.godwit("dataset", "get", self.name, self.cluster.folder / f"{self.name}-image")
+        self.godwit("dataset", "fetch", self.name, self.cluster.folder / f"{self.name}-image")
         return self.cluster.folder / f"{self.name}-image"
 
     def layers(self) -> list[str]:

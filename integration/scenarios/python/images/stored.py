@@ -106,7 +106,7 @@ def kinds_of_work(cluster: Cluster) -> None:
     cluster.godwit("function", "remove", "reader")
     template = {"workspace": "stored-space", "image": image, "command": ["/web", "serve"], "port": 8080}
     (cluster.folder / "template.json").write_text(json.dumps(template))
-    cluster.admin("workspace", "template", "set", cluster.folder / "template.json")
+    cluster.admin("workspace", "template", "apply", cluster.folder / "template.json")
     cluster.godwit("workspace", "open", "stored-space", "--detach")
     cluster.godwit("workspace", "remove", "stored-space")
 

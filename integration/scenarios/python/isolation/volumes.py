@@ -111,7 +111,7 @@ def owners(cluster: Cluster) -> None:
     running = ["run", "-v", "home:/v", "-u", "1000", oci_image(image(cluster)), "/tenant"]
     cluster.godwit(*running, "write", "/v/a", "kept")
     expect(cluster.godwit(*running, "read", "/v/a").strip() == "kept", "`godwit run` has lost the file")
-    for words in (["list", "--all"], ["show", "notes", "--user", "ada"], ["remove", "notes", "-y", "--user", "ada"]):
+    for words in (["list", "--all-users"], ["show", "notes", "--user", "ada"], ["remove", "notes", "-y", "--user", "ada"]):
         expect_refused(cluster, "admin", "volume", *words, user="bo")
     expect("notes" not in cluster.godwit("volume", "list", user="bo"), "bo sees ada's volume")
     expect((cluster.folder / "shared/godwit-volumes").stat().st_mode & 0o77 == 0, "the node's users can enter it")
@@ -226,7 +226,7 @@ def labelled_storage(cluster: Cluster) -> None:
     job.await_state("cancelled")
     expect_refused(cluster, "has volumes", "volume", "storage", "remove", "rack", user=ADMINISTRATOR)
     cluster.admin("volume", "storage", "remove", "rack", "--force")
-    expect("racked" not in cluster.admin("volume", "list", "--all"), "its volume is still listed")
+    expect("racked" not in cluster.admin("volume", "list", "--all-users"), "its volume is still listed")
     expect(volume.lines("count"), "the files are gone")
     note(cluster.godwit("volume", "storage", "list"))
 

@@ -139,7 +139,7 @@ def first_node(cluster: Cluster) -> None:
     del function["datasets"]
     ada.run("function apply -", json.dumps(function))
     (question := cluster.folder / "question").write_text("data")
-    call = ada.ask(f"function call echo {question} --no-wait")["call"]["id"]
+    call = ada.ask(f"function call echo {question} --detach")["call"]["id"]
     ada.await_state(call, "completed")
     storage = add_storage(cluster, "homes", "--node", "north1", "--home", "64MiB")
     ended(ada, "homely", "echo mine >/home/file", volumes=HOME)
@@ -157,7 +157,7 @@ def first_node(cluster: Cluster) -> None:
         expect_equal("its last line", admin.run("job", "logs", small, "--tail", "1", "--stdout"), "three\n")
         expect_equal("the large log", admin.run("job", "logs", large).split(), [str(n) for n in range(1, 50001)])
         expect_equal("the empty log", admin.run("job", "logs", silent), "")
-        expect_equal("the call's result", admin.run("function", "result", call), "data")
+        expect_equal("the call's result", admin.run("function", "fetch", call), "data")
         admin.run("job", "fetch", failed, folder, "--path", "/trace")
         expect_equal("the kept file", (folder / "trace").read_text(), "trace\n")
         ada.run(f"job fetch {stored} {folder}")
@@ -190,11 +190,11 @@ def first_node(cluster: Cluster) -> None:
 
     eventually("the missing folder", lambda: "its folder is missing on node north1" in said(cluster, "volume", "list"))
     expect("dataLost" in said(cluster, "status", "-o", "json"), "`status` reports no problem")
-    expect("is lost" in said(cluster, "dataset", "get", "single", cluster.folder / "single"), "a download is silent")
+    expect("is lost" in said(cluster, "dataset", "fetch", "single", cluster.folder / "single"), "a download is silent")
     ada.upload("update single")
     versions = ada.ask("dataset show single")["dataset"]["versions"]
     expect_equal("the repaired versions", [(one["id"], one["state"]) for one in versions], [("single@1", "valid")])
-    ada.run(f"dataset get single {cluster.folder}/single")
+    ada.run(f"dataset fetch single {cluster.folder}/single")
     ada.run("volume remove home")
 
 
@@ -202,10 +202,10 @@ def renewal(cluster: Cluster) -> None:
     """A voter's copy of the CA issues by hand, and the voters renew a node's certificate."""
     node = cluster.nodes["north3"]
     file, authority = node.folder / "node.pem", cluster.nodes["north2"].folder / "state/voter-ca"
-    cluster.admin("ca", "renew", file, "--folder", authority, "--lifetime", "20s")
+    cluster.admin("ca", "renew", file, "--folder", authority, "--for", "20s")
     short = file.read_text()
     eventually("the renewal", lambda: file.read_text() != short)
-    cluster.admin("ca", "renew", file, "--folder", authority, "--lifetime", "1d")
+    cluster.admin("ca", "renew", file, "--folder", authority, "--for", "1d")
 
 
 def successor(cluster: Cluster) -> None:

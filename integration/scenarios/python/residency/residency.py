@@ -210,7 +210,7 @@ def drain(cluster: Cluster) -> None:
     with link("a checkpoint and refused requests"):
         expect("south1" not in hold(cluster, "held", "scans"), "south has a copy")
         expect_refused(cluster.attempt("job", "migrate", "held", "--to", "south"))
-        expect_refused(cluster.attempt("checkpoint", "export", "held", "--file", cluster.folder / "held.tar"))
+        expect_refused(cluster.attempt("checkpoint", "export", "held", "--out", cluster.folder / "held.tar"))
         expect_only_inside(cluster, "job", "exec", "held", "--", "/bin/sh", "-c", PRINT)
         expect_refused(via(cluster, "south1", "job", "cp", "held:/data", cluster.folder / "copied"))
     first = show(cluster, "held")["node"]
@@ -306,7 +306,7 @@ def output(cluster: Cluster) -> None:
         done = via(cluster, "north3", "output", "fetch", "unsent", folder)
         expect([path.read_text() for path in folder.rglob("*") if path.is_file()] == [CONTENT], done.stderr)
     for name in ("kept", "unsent"):
-        cluster.attempt("output", "discard", name)
+        cluster.attempt("output", "remove", name)
 
 
 def calls(cluster: Cluster) -> None:

@@ -73,8 +73,8 @@ def containers(cluster: Cluster) -> None:
     expect(os.listdir(function.results / PRIVATE) == ["result.json"], "more than the result was stored")
     expect(json.loads(function.call(3 << 20)) == {"bytes": 3 << 20}, "a direct call has no result")
     call = json.loads(function.call(1, "--output", "json"))["call"]["id"]
-    expect("bytes" in cluster.godwit("function", "result", call), "the result cannot be fetched later")
-    expect(cluster.attempt("function", "result", call, user="ada").returncode != 0, "another user gets the result")
+    expect("bytes" in cluster.godwit("function", "fetch", call), "the result cannot be fetched later")
+    expect(cluster.attempt("function", "fetch", call, user="ada").returncode != 0, "another user gets the result")
 
     (obstacle := function.results / f"{PRIVATE}2/result.json").mkdir(parents=True)
     (obstacle / "mine").write_text("in a folder that is in the way of a file")

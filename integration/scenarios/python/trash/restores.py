@@ -87,7 +87,7 @@ def datasets(cluster: Cluster) -> None:
     ada.run("dataset grant scans --user bo")
     eventually("two replicas of each version", lambda: len(replicas(cluster, "scans")) == 4)
     ada.run("dataset remove scans@1")
-    ada.refused(f"dataset get scans@1 {cluster.folder}/none", "trash")
+    ada.refused(f"dataset fetch scans@1 {cluster.folder}/none", "trash")
     ada.run("dataset remove scans")
     expect_equal("the trash", listed(ada), ["dataset scans", "dataset scans@1"])
     item = items(ada)[0]
@@ -96,8 +96,8 @@ def datasets(cluster: Cluster) -> None:
     expect_equal("the replicas", len(replicas(cluster, "scans")), 4)
     ada.run("trash restore scans")
     ada.run("trash restore scans@1")
-    expect(fetched(bo, "dataset get scans") == tree(second), "the newest version differs")
-    expect(fetched(bo, "dataset get scans@1") == tree(first), "the first version differs")
+    expect(fetched(bo, "dataset fetch scans") == tree(second), "the newest version differs")
+    expect(fetched(bo, "dataset fetch scans@1") == tree(first), "the first version differs")
 
     ada.run("dataset remove scans")
     ada.run(f"dataset create scans {third}")
@@ -105,8 +105,8 @@ def datasets(cluster: Cluster) -> None:
     ada.refused("trash restore scans", "grants")
     ada.run("dataset revoke scans --user bo")
     expect("scans@2" in ada.run("trash restore scans"), "the answer does not name the version")
-    expect(fetched(ada, "dataset get scans") == tree(third), "the new dataset was replaced")
-    expect(fetched(ada, "dataset get scans@2") == tree(second), "the restored version differs")
+    expect(fetched(ada, "dataset fetch scans") == tree(third), "the new dataset was replaced")
+    expect(fetched(ada, "dataset fetch scans@2") == tree(second), "the restored version differs")
     ada.run("dataset remove scans --yes")
     expect("--yes" in ada.run("trash empty", status=2), "the trash is emptied without a question")
     ada.run("trash empty --yes")
@@ -315,7 +315,7 @@ def workspaces(cluster: Cluster) -> None:
     shutil.copy(cluster.root / "web", root)
     shutil.copy(str(shutil.which("busybox")), root / "bin/sh")
     template = {"workspace": "desk", "image": cluster.image(root), "command": ["/web", "serve"], "port": 8080}
-    cluster.admin("workspace", "template", "set", "-", text=json.dumps(template))
+    cluster.admin("workspace", "template", "apply", "-", text=json.dumps(template))
 
     def run(script: str) -> str:
         job = tester.ask("workspace open desk --detach")["jobId"]
@@ -417,7 +417,7 @@ def privacy(cluster: Cluster) -> None:
     admin.refused("trash restore diary", "there is no")
     expect("dataset diary" in listed(admin, "--all-users"), "the administrator does not see it")
     admin.run("trash restore pia/diary")
-    expect(fetched(pia, "dataset get diary") == {MARKER: MARKER.encode()}, "the dataset differs")
+    expect(fetched(pia, "dataset fetch diary") == {MARKER: MARKER.encode()}, "the dataset differs")
 
 
 def retention(cluster: Cluster) -> None:

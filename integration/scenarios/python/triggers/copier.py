@@ -61,5 +61,5 @@ class Copier:
             now = time.time()
             eventually("a listing", lambda now=now: self.trigger().get("lastListingUnixSeconds", 0) > now)
         eventually("an empty backlog", lambda: "backlog" not in self.trigger())
-        calls = self.show("--calls", 1000).get("calls", [])
+        calls = self.show("--limit", 1000).get("calls", [])
         expect(len(calls) == count, f"{len(calls)} calls instead of {count}: {[call.get('inputs') for call in calls]}")

@@ -86,7 +86,7 @@ def webhook(cluster: Cluster, store: Store, name: str) -> None:
         web.curl(path, "--user", f"anybody:{token}", "--data", "{}")
         store.put("in/second", b"second")
         copier.await_result("second", b"second")
-        expect(len(copier.show("--calls", 10)["calls"]) == 2, "repeated or invented events started calls")
+        expect(len(copier.show("--limit", 10)["calls"]) == 2, "repeated or invented events started calls")
 
 
 def with_store(kind: type[Store], check: Callable[[Cluster, Store, str], None], text: str) -> Callable[[Cluster], None]:

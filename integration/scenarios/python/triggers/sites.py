@@ -47,7 +47,7 @@ def chain(cluster: Cluster) -> None:
             second.await_result(f"{name}/copy", name.encode())
         for function, node in ((first, "north3"), (second, "south1")):
             function.expect_calls(3)
-            nodes = {call.get("node") for call in function.show("--calls", 3)["calls"]}
+            nodes = {call.get("node") for call in function.show("--limit", 3)["calls"]}
             expect(nodes == {node}, f"the calls of {function.name} ran on {nodes}")
     return None
 

@@ -110,7 +110,7 @@ def names(cluster: Cluster) -> None:
     job = olga.submit("study", "cohort")
     admin.refused("user invite miller", "group's account")
     miller = User(cluster, "miller")
-    miller.refused(f"dataset get cohort {cluster.folder}/taken", "no dataset")
+    miller.refused(f"dataset fetch cohort {cluster.folder}/taken", "no dataset")
     miller.refused(f"job show {job}")
     plain = {"name": "plain", "image": cluster.image(), "command": ["/web", "serve"]}
     said = cluster.attempt("job", "submit", "-", text=json.dumps(plain), user="miller").stderr

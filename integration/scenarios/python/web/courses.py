@@ -81,7 +81,7 @@ def mistakes(cluster: Cluster) -> None:
     ]:
         said = teach(cluster, "set", "-", text=json.dumps({"course": "cloud"} | keys), status=status)
         expect(remedy in said, said)
-    cluster.godwit("course", "set", "-", text="course: cloud", user="ada", status=FORBIDDEN)
+    cluster.godwit("course", "apply", "-", text="course: cloud", user="ada", status=FORBIDDEN)
     cluster.godwit("account", "set", "cloud", "--add-member", USER, user=TEACHER, status=FORBIDDEN)
     teach(cluster, "stop", "cloud", status=2)
     teach(cluster, "progress", "cloud", "--student", "nobody", status=NOT_FOUND)
@@ -267,10 +267,10 @@ def template(cluster: Cluster, memory: str) -> Iterator[None]:
         cluster.admin("access", "unix-users", "set", user, "0:0", "--allow-root")
     keys = {"workspace": "lab", "image": cluster.image(), "command": ["/web", "serve"], "port": 8080}
     keys |= {"resources": {"cpus": 0.1, "memory": memory}, "stop": {"grace": "1s"}}
-    cluster.admin("workspace", "template", "set", "-", text=json.dumps(keys))
+    cluster.admin("workspace", "template", "apply", "-", text=json.dumps(keys))
 
     def workspaces() -> list[dict[str, Any]]:
-        return cluster.ask("workspace", "list", "--all", user=ADMINISTRATOR).get("workspaces", [])
+        return cluster.ask("workspace", "list", "--all-users", user=ADMINISTRATOR).get("workspaces", [])
 
     try:
         yield

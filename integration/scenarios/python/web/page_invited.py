@@ -58,7 +58,7 @@ def only_calls(cluster: Cluster, api: Client) -> None:
         api.ask("GET", path, status=403)
     for role in "read", "submit":
         api.ask("POST", "tokens", {"role": role}, status=403)
-    expect(ADVICE in cluster.godwit("function", "result", "segment[1]", status=1), "the CLI lacks the tool's message")
+    expect(ADVICE in cluster.godwit("function", "fetch", "segment[1]", status=1), "the CLI lacks the tool's message")
 
 
 def invited(cluster: Cluster) -> None:

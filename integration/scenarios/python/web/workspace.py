@@ -117,7 +117,7 @@ class Workspace:
 def offered(cluster: Cluster, template: dict[str, Any]) -> Iterator[Workspace]:
     """Stores a template, and afterwards removes it with all workspaces."""
     prepare(cluster)
-    cluster.admin("workspace", "template", "set", "-", text=json.dumps(template))
+    cluster.admin("workspace", "template", "apply", "-", text=json.dumps(template))
     workspace = Workspace(cluster, template["workspace"])
     try:
         yield workspace
@@ -126,7 +126,7 @@ def offered(cluster: Cluster, template: dict[str, Any]) -> Iterator[Workspace]:
             print(workspace.history(), cluster.attempt("job", "logs", job, "--tail", 30, user="ada"), flush=True)
         raise
     finally:
-        for one in cluster.ask("workspace", "list", "--all", user=ADMINISTRATOR).get("workspaces", []):
+        for one in cluster.ask("workspace", "list", "--all-users", user=ADMINISTRATOR).get("workspaces", []):
             cluster.admin("workspace", "remove", f"{one['user']}/{one['name']}")
         cluster.admin("workspace", "template", "remove", workspace.name)
 

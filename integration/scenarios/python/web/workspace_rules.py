@@ -52,7 +52,7 @@ def await_voters(cluster: Cluster) -> None:
 def mistakes(cluster: Cluster) -> None:
     """Wrong templates, names and options are refused with a remedy, and so is a program that cannot start."""
     with offered(cluster, template(cluster, env={"MODE": "crash"})) as lab:
-        store = functools.partial(cluster.godwit, "workspace", "template", "set", "-")
+        store = functools.partial(cluster.godwit, "workspace", "template", "apply", "-")
         store(text=json.dumps(template(cluster)), user="ada", status=FORBIDDEN)
         said = store(text=json.dumps(template(cluster, route={"tcp": 9000})), user=ADMINISTRATOR, status=1)
         expect("only its owner" in said, said)

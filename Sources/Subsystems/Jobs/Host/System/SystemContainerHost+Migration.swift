@@ -102,8 +102,8 @@ extension SystemContainerHost: MigrationHost {
 
     package func holdsLocks(_ key: ContainerKey) -> Bool { runtime.holdsLocks(id(key)) }
 
-    package func requireMigratableFiles(of key: ContainerKey, hasOlderNodes: Bool) async throws -> Bool {
-        try await runtime.requireMigratableFiles(of: id(key), hasOlderNodes: hasOlderNodes)
+    package func requireMigratableFiles(of key: ContainerKey) async throws -> Bool {
+        try await runtime.requireMigratableFiles(of: id(key))
     }
 
     package func flushMounts(of key: ContainerKey, _ folders: CheckpointFolders) async throws {

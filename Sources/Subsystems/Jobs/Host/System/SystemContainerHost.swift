@@ -50,8 +50,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     }
 
     /// Locates the runtime's programs and creates the parent cgroup, or throws if containers cannot run here.
-    ///
-    /// `clusterVersion` returns the state format that all agents support.
     package init(
         _ configuration: AgentConfiguration,
         engine: ContainersConfiguration.Engine = .runc,
@@ -63,7 +61,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         datasets: any DatasetSupplier,
         mirroring: Mirroring?,
         awsRelay: AWSRelay? = nil,
-        clusterVersion: @escaping @Sendable () async -> Int,
         logger: Logger
     ) throws {
         var slice: CgroupSlice?
@@ -76,9 +73,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         try slice?.setCPUWeight(capacity: capacity)
         var containers = ContainersConfiguration.derived(from: configuration)
         containers.engine = engine
-        runtime = try ContainerRuntime(containers, slice: slice, criu: criu) {
-            await StateFeature.dumpsWithoutMaskedFolders.exists(in: clusterVersion())
-        }
+        runtime = try ContainerRuntime(containers, slice: slice, criu: criu)
         self.nodeFiles = nodeFiles
         self.supplier = supplier
         self.datasets = datasets
@@ -215,7 +210,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.sharesUnixUser = plan.sharesUnixUser
         request.member = plan.gangMember
         request.hosts = plan.hosts
-        request.addsUserEntries = plan.addsUserEntries
         request.files = plan.files
         request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan)
