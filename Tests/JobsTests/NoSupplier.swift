@@ -42,5 +42,6 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
         throw UnexpectedCall()
     }
     func gitVersion(of: GitSource, login: String?, in: String, for: JobID) throws -> String? { throw UnexpectedCall() }
+    func lastImage(of job: JobID) throws -> String? { throw UnexpectedCall() }
     func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) throws { throw UnexpectedCall() }
 }

@@ -29,7 +29,7 @@ package struct BuildSettings: Sendable, Codable, Equatable {
 
     /// The image of every build job.
     package static let builderImage = JobSpecification.ImageSource.nodePrograms([
-        "buildah", "cp", "ln", "mv", "rm", "sh", "wc",
+        "buildah", "ln", "mv", "rm", "sh", "wc",
     ])
     /// Where the builder sees the source.
     package static let sourceFolder = "/godwit/source"

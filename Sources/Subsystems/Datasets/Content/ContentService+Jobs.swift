@@ -85,13 +85,28 @@ extension ContentService: DatasetSupplier {
         return mounts
     }
 
+    package func lastImage(of id: JobID) async throws -> String? {
+        guard let name = try await files.record(id).specification.outputDataset, name.isPersonal,
+            let version = try await dataset(name).versions.last(where: \.isUsable)
+        else { return nil }
+        let entry = entry(of: version)
+        guard entry.hasTree, !entry.isDamaged else { return nil }
+        entry.touch()
+        return entry.treePath
+    }
+
     package func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) async throws {
         let job = try await files.record(key.job)
         guard let name = job.specification.outputDataset else { return }
         let isForFetch = name.isPersonal && job.specification.build == nil
         let manifest = try await withCancellationCheck { check in
             try await tryOnThread {
-                try SourceFolder(PathDescriptor(folder)).manifest(keepingTimes: isForFetch) { _, _ in try check() }
+                let own = try SourceFolder(PathDescriptor(folder)).manifest(keepingTimes: isForFetch) { _, _ in
+                    try check()
+                }
+                guard name.isPersonal, !isForFetch else { return own }
+                // A build leaves out the layers of its last image, which are then linked from that version.
+                return try Manifest(entries: own.entries + StoredLayout.absentLayers(of: own, in: folder))
             }
         }
         let dataset = try await dataset(name)

@@ -10,7 +10,10 @@ import LinuxSystem
 struct StoredLayout {
     private struct Descriptor: Decodable {
         var digest: String
+        var size: Int64?
         var urls: [String]?
+
+        var path: String { "blobs/" + digest.replacing(":", with: "/") }
     }
 
     private struct Index: Decodable {
@@ -32,7 +35,39 @@ struct StoredLayout {
         var config: Settings?
     }
 
-    private static let documentLimit = 8 << 20
+    /// The files of a layout in a folder.
+    private struct Files {
+        private static let documentLimit = 8 << 20
+
+        private let digests: [String: String]
+        private let folder: String
+
+        init(_ manifest: Manifest, in folder: String) {
+            digests = Dictionary(manifest.entries.lazy.filter(\.isFile).map { ($0.path, $0.content) }) { first, _ in
+                first
+            }
+            self.folder = folder
+        }
+
+        /// The only image, with its digest.
+        var image: (digest: String, manifest: ImageManifest)? {
+            guard let index: Index = read("index.json"), let only = index.manifests.first,
+                index.manifests.allSatisfy({ $0.digest == only.digest }), has(only),
+                let manifest: ImageManifest = read(only.path)
+            else { return nil }
+            return (only.digest, manifest)
+        }
+
+        func has(_ blob: Descriptor) -> Bool {
+            blob.urls == nil && digests[blob.path].map { "sha256:\($0)" } == blob.digest
+        }
+
+        func read<Document: Decodable>(_ path: String) -> Document? {
+            guard digests[path] != nil, let bytes = try? FileSystem.read("\(folder)/\(path)", limit: Self.documentLimit)
+            else { return nil }
+            return try? JSONDecoder().decode(Document.self, from: Data(bytes))
+        }
+    }
 
     /// The digest of the image's manifest, as `sha256:HEX`.
     let digest: String
@@ -42,28 +77,28 @@ struct StoredLayout {
     /// Reads the layout in the folder that has the files of `manifest`; it blocks its thread.
     init?(_ manifest: Manifest, in folder: String) {
         guard FileSystem.status(folder + "/oci-layout")?.kind == .file else { return nil }
-        let digests = Dictionary(manifest.entries.lazy.filter(\.isFile).map { ($0.path, $0.content) }) { first, _ in
-            first
+        let files = Files(manifest, in: folder)
+        guard let (digest, image) = files.image, ([image.config] + image.layers).allSatisfy(files.has) else {
+            return nil
         }
-        func path(of blob: Descriptor) -> String? {
-            let path = "blobs/" + blob.digest.replacing(":", with: "/")
-            guard blob.urls == nil, let content = digests[path], blob.digest == "sha256:\(content)" else { return nil }
-            return path
-        }
-        func read<Document: Decodable>(_ path: String?) -> Document? {
-            guard let path, digests[path] != nil,
-                let bytes = try? FileSystem.read("\(folder)/\(path)", limit: Self.documentLimit)
-            else { return nil }
-            return try? JSONDecoder().decode(Document.self, from: Data(bytes))
-        }
-        guard let index: Index = read("index.json"), let only = index.manifests.first,
-            index.manifests.allSatisfy({ $0.digest == only.digest }), let image: ImageManifest = read(path(of: only)),
-            ([image.config] + image.layers).allSatisfy({ path(of: $0) != nil })
-        else { return nil }
-        digest = only.digest
-        let configuration: Configuration? = read(path(of: image.config))
+        self.digest = digest
+        let configuration: Configuration? = files.read(image.config.path)
         revision = configuration?.config?.labels?["org.opencontainers.image.revision"].flatMap {
             $0.utf8.count <= 64 && $0.allSatisfy { $0.isASCII && $0.isHexDigit } ? $0 : nil
+        }
+    }
+
+    /// Entries for the layers that a layout names and does not have; it blocks its thread.
+    static func absentLayers(of manifest: Manifest, in folder: String) -> [Manifest.Entry] {
+        let files = Files(manifest, in: folder)
+        var paths: Set<String> = []
+        return (files.image?.manifest.layers ?? []).filter { !files.has($0) && paths.insert($0.path).inserted }.map {
+            Manifest.Entry(
+                .file,
+                path: $0.path,
+                size: $0.size ?? 0,
+                content: String($0.digest.trimmingPrefix("sha256:"))
+            )
         }
     }
 

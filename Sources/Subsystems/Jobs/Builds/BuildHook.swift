@@ -66,6 +66,9 @@ struct BuildHook: JobHook {
                 await context.report([.dataset(.reportImage(job: record.id, digest: pulled.digest))])
             }
         }
+        if recipe.increment != nil, let layout = try await host.datasets.lastImage(of: record.id) {
+            plan.buildMounts.append(try Self.mount(layout, at: IncrementScript.lastImageFolder))
+        }
         let script = BuildScript(
             recipe: recipe,
             options: build.options,

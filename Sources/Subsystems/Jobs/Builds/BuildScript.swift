@@ -23,7 +23,7 @@ struct BuildScript {
     private static let offlineDefaults = [
         "PIP_RETRIES": "0", "CONDA_REMOTE_MAX_RETRIES": "0", "APT_CONFIG": "\(Recipe.filesFolder)/offline-apt.conf",
     ]
-    /// Writes the image's layout to the working directory, and its digest to `/tmp/digest`.
+    /// Writes the image's layout to the working directory, and sets `$digest`.
     ///
     /// The layers stay uncompressed. gzip would take longer than most builds, for the base again in each of them.
     private static let export = """
@@ -85,7 +85,7 @@ struct BuildScript {
         let networkHelper = ContainerFile(.bytes([], mode: 0o555), at: "/usr/libexec/podman/netavark")
         let certificates = ContainerFile(.bytes(authorities, mode: 0o444), at: "\(Self.recipeFolder)/authorities.pem")
         return written + [
-            certificates, networkHelper, ContainerFile(.folder, at: BuildSettings.layoutFolder + "/blobs"),
+            certificates, networkHelper, ContainerFile(.folder, at: BuildSettings.layoutFolder + "/blobs/sha256"),
         ]
     }
 
@@ -198,7 +198,6 @@ struct BuildScript {
             \((activationCommands + testCommands).joined(separator: "\n"))
             cd \(BuildSettings.layoutFolder)
             \(increment?.export(otherwise: Self.export) ?? Self.export)
-            read -r digest </tmp/digest || :
             echo "Built $digest."
 
             """

@@ -3,31 +3,30 @@ import Recipes
 
 /// The parts of a ``BuildScript`` that add a layer to the project's last environment on this node.
 ///
-/// The user's cache has a note about that environment, and the exported layers of its last whole build.
+/// The user's cache has a note about that environment.
 struct IncrementScript {
+    /// Where the container sees the layout of the project's newest image, if this node has it.
+    static let lastImageFolder = "/godwit/last"
     /// How many builds in a row may each add a layer to an environment.
     private static let depthLimit = 16
 
     private let increment: Recipe.Increment
     private let isForced: Bool
-    /// The start of the paths of the project's files in the cache.
-    private let prefix: String
+    private let note: String
 
     /// Nil for an image that can be shared, because lower layers keep what a later one removes.
     init?(_ increment: Recipe.Increment?, of job: JobSpecification) {
         guard let increment, let output = job.outputDataset, output.isPersonal else { return nil }
         self.increment = increment
         isForced = job.files.pull == .always
-        prefix = "\(BuildScript.cacheFolder)/\(output).".quotedForShell
+        note = "\(BuildScript.cacheFolder)/\(output)-\(increment.lineage.prefix(24))".quotedForShell
     }
-
-    private var note: String { prefix + increment.lineage.prefix(24) }
 
     /// Replaces `$dockerfile` if the build can continue from the last environment.
     var choice: [String] {
         let commands = """
             marks=' \(increment.marks.joined(separator: " ")) ' depth=0 last=
-            [ ! -e \(note) ] || read -r last whole lastBase lastDepth lastMarks <\(note) || last=
+            [ ! -e \(note) ] || read -r last lastDigest lastBase lastDepth lastMarks <\(note) || last=
             for mark in $lastMarks; do case $marks in *" $mark "*) ;; *) last= ;; esac; done
             if [ -n "$last" ] && [ "$lastBase" = "$base" ] && [ "$lastDepth" -lt \(Self.depthLimit) ]; then
                 echo 'It continues from the last environment.'
@@ -38,22 +37,20 @@ struct IncrementScript {
         return (isForced ? ["rm -f \(note)"] : []) + [commands]
     }
 
-    /// Exports only the added layers, or else runs `wholeExport` and keeps its layers for the next build.
+    /// Exports only the layers that the last image lacks, or else runs `wholeExport`; both set `$digest`.
     ///
-    /// A copy is several times as fast as an export. Another build of the project may delete the kept layers at any
-    /// time, and a full disk is no reason to fail a build that does not need them.
+    /// buildah skips a blob that it finds in its destination. The node adds the others when it stores the image.
     func export(otherwise wholeExport: String) -> String {
         """
-        if [ "$depth" -gt 0 ] && cp -R \(prefix)"layers-$whole" blobs/sha256 2>/dev/null; then
+        if [ "$depth" -gt 0 ] && [ -e "\(Self.lastImageFolder)/blobs/sha256/${lastDigest#sha256:}" ]; then
+            ln -s \(Self.lastImageFolder)/blobs/sha256/* blobs/sha256/
             buildah push -q --compression-level 0 --format oci --digestfile /tmp/digest "$image" oci:.
+            read -r digest </tmp/digest || :
+            for blob in blobs/sha256/*; do [ ! -L "$blob" ] || rm "$blob"; done
         else
-            rm -rf blobs/sha256
             \(wholeExport)
-            whole=${image#sha256:} new=\(prefix)"layers-new-${image#sha256:}"
-            rm -rf \(prefix)layers-* 2>/dev/null || :
-            { cp -RT blobs/sha256 "$new" && mv -T "$new" \(prefix)"layers-$whole"; } 2>/dev/null || rm -rf "$new"
         fi
-        echo "$image $whole $base $depth $marks" >\(note)
+        echo "$image $digest $base $depth $marks" >\(note)
         """
     }
 }
