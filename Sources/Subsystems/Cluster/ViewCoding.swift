@@ -9,7 +9,7 @@ import SwiftProtobuf
 
 /// The encoding of view updates: one line of JSON for the update, and one for each part; see proto/views.md.
 enum ViewCoding {
-    /// The version of the view protocol; 0.5.0 has version 0.
+    /// The version of the view protocol, without which a leader of 0.6.0 would send heartbeats.
     static let version: UInt32 = 1
     /// The maximum number of jobs that a node may ask to keep.
     static let knownJobLimit = 10_000

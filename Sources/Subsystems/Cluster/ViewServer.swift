@@ -78,7 +78,6 @@ package final class ViewServer: Sendable {
             for: node,
             owned: scanJobs(for: node, of: owner),
             keeping: knownJobs,
-            needsHeartbeat: request.viewVersion == 0,
             in: term
         )
         defer { Task(name: "view.close") { await streams.close(handle) } }

@@ -47,8 +47,6 @@ actor ViewStreams {
     private var lastNumber: UInt64 = 0
     /// The log indexes that nodes wait for, and that the dispatcher has not reached.
     private var awaitedIndexes: [NodeID: LogIndex] = [:]
-    /// Nodes of 0.5.0, which take a silent stream for a missing leader.
-    private var heartbeatNodes: Set<NodeID> = []
 
     init(replica: Replica, hub: ChangeHub) {
         self.replica = replica
@@ -60,7 +58,6 @@ actor ViewStreams {
         for node: NodeID,
         owned: OwnedJobScan?,
         keeping jobs: [JobID],
-        needsHeartbeat: Bool,
         in term: Term
     ) async throws -> Handle {
         await refresh()
@@ -72,7 +69,6 @@ actor ViewStreams {
         }
         remove(node)
         dispatcher.subscribe(node, owned: owned, keeping: jobs)
-        if needsHeartbeat { heartbeatNodes.insert(node) }
         let (signals, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         lastNumber += 1
         let handle = Handle(node: node, number: lastNumber, signals: signals)
@@ -116,7 +112,6 @@ actor ViewStreams {
             while (try? await Task.sleep(for: Self.checkInterval)) != nil {
                 subscription.wake()
                 for node in broadcasts.takeBatch() { streams[node]?.signal.yield() }
-                for node in heartbeatNodes { requireUpdate(for: node) }
             }
         }
         Task(name: "view.dispatch") {
@@ -169,7 +164,6 @@ actor ViewStreams {
         streams.removeValue(forKey: node)?.signal.finish()
         dispatcher.unsubscribe(node)
         awaitedIndexes[node] = nil
-        heartbeatNodes.remove(node)
     }
 
     /// Ends all streams, and releases the state.

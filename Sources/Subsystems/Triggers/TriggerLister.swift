@@ -308,10 +308,6 @@ private final class ReceivedListing: Sendable {
                     because: cause
                 )
             }
-            // A 0.5.0 agent sends only the number of skipped files.
-            if reply.skippedFiles.isEmpty, reply.skipped > 0 {
-                listing.summary.skipped.add(count: Int(UInt32(clamping: reply.skipped)), named: [], because: .special)
-            }
             let isTimed = reply.hasSettlesInSeconds && (0...1e9).contains(reply.settlesInSeconds)
             listing.summary.settlesIn = isTimed ? .seconds(reply.settlesInSeconds) : nil
         }

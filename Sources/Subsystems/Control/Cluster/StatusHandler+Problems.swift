@@ -37,8 +37,6 @@ extension StatusHandler {
         for (node, problems) in answered.merging(survey.reported, uniquingKeysWith: +).sorted(by: { $0.key < $1.key }) {
             for var problem in problems where !followsFromExpiry(problem) {
                 let code = problem.reason.code
-                // This agent finds blocked drains itself; only 0.4.0 agents report them to their peers.
-                if code == .drainBlocked { continue }
                 if code == .moreProblems, let count = problem.reason.numbers["problems"], count > 0 {
                     omittedCount += min(count, Double(Int32.max))
                     continue

@@ -57,7 +57,7 @@ struct DeadlineGuard: Sendable {
     ///
     /// Otherwise these jobs could take capacity that other jobs need for their guaranteed deadlines.
     func withdrawGuarantees(of resumedJobs: [JobID]) async {
-        // A refusal is expected if the job has ended, or if older agents do not know the command.
+        // A refusal is expected if the job has ended.
         for command in await replica.state.guaranteeWithdrawals(forResumed: resumedJobs, now: now()) {
             await bestEffort("withdraw a deadline guarantee") { try await replica.propose(command) }
         }

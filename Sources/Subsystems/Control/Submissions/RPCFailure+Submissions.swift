@@ -2,8 +2,7 @@ import ClusterState
 import JobModel
 import Transport
 
-// Submission errors that carry a reason code. The 0.4.0 CLI recognises them by text, so their messages must keep
-// `--allow-infeasible`, "can never run here" and "`notify.".
+// Submission errors that carry a reason code.
 extension RPCFailure {
     /// The job asks for more than this single node has.
     static func neverRuns(_ job: String, on node: NodeID, _ problem: String) -> RPCFailure {

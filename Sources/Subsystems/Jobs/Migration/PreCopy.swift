@@ -40,7 +40,6 @@ extension IncomingMigration {
             let limit = PreCopy.byteLimit(facts, space: try FileSystem.space(at: created.root).available)
             let pages = try PreCopiedPages(in: created.root, byteLimit: limit)
             runner.preCopy = (migration.number, pages)
-            // A source that runs an older release ignores `preCopyLimit`, and replies without any pages.
             let request = MigrationRequest(job: job, number: migration.number, isInquiry: true, preCopyLimit: limit)
             try await controller.link.fetchMigration(request, from: migration.source) {
                 try await pages.append($0.pieces)
