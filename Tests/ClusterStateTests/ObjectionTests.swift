@@ -46,7 +46,6 @@ struct ObjectionTests {
             .checkpoint(.requestRestore(job: job, generation: .beginning, by: user, time: time)),
             .checkpoint(.restoreFailed(failure)),
             .checkpoint(.importCheckpoint(imported)),
-            .node(.registerNode(withLargePages)),
         ]
     }
 
@@ -98,8 +97,7 @@ struct ObjectionTests {
         let both = Self.submission { ($0.network, $0.checkpoint.spaceLimit) = (.init(), .gibibytes(1)) }
         for (version, command) in [(5, Command.job(.submit(both))), (6, .node(.registerNode(Self.withLargePages)))] {
             var bench = Self.cluster(7, version)
-            #expect(bench.state.versionRefusal(to: command) != nil)
-            bench.apply(command)
+            #expect(bench.state.apply(command).refusal == nil)
         }
     }
 

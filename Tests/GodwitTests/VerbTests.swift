@@ -149,6 +149,11 @@ struct VerbTests {
         #expect(requests.map(\.tailLines) == [5, 5])
     }
 
+    @Test func theLastManualsVolumeGetStillFetches() async {
+        let run = await execute("volume", "get", "notes", "a.txt", "-", agent: ScriptedAgent())
+        #expect(run.status != .usage, "\(run.diagnostics)")
+    }
+
     @Test func aWithdrawalNeedsAnAnswerOrYes() async {
         let agent = ScriptedAgent()
         #expect(await execute("dataset", "withdraw", "a@1", agent: agent, width: 80, input: "n").status == .failure)

@@ -388,10 +388,20 @@ struct DrainPlanTests {
     @Test("jobs leave a drained node a few at a time, as long as another node can take them")
     func few() {
         var bench = Bench()
-        // A node from a release without live migration.
-        bench.node(1) { $0.speaks = 5 }
-        bench.node(2) { ($0.memory, $0.speaks) = (.gibibytes(2), 5) }
-        for number in 1...4 { bench.runningJob(number, on: 1) { $0.resources.memory = .gibibytes(1) } }
+        bench.node(1)
+        bench.node(2) { $0.memory = .gibibytes(2) }
+        for number in 1...4 {
+            bench.runningJob(number, on: 1) { $0.resources.memory = .gibibytes(1) }
+            // After two failed migrations, a job leaves with a checkpoint.
+            for attempt: UInt64 in 1...2 {
+                let (job, time) = (Bench.id(number), Bench.at(3))
+                let order = MigrationOrder(job: job, to: Bench.node(2), by: Bench.user, reason: "r.", time: time)
+                bench.apply(.migration(.beginMigration(order)))
+                bench.apply(
+                    .migration(.abortMigration(job: job, number: attempt, reason: "no", declinedBy: nil, time: time))
+                )
+            }
+        }
         bench.runningJob(5, on: 1) { $0.resources.memory = .gibibytes(3) }
         bench.runningJob(6, on: 1) { $0.checkpoint.recovery = .fail }
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(5))))

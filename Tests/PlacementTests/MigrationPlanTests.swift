@@ -7,7 +7,6 @@ extension Bench {
     /// Two nodes in the north and one in the south, with jobs of 1 GiB that run on the first.
     fileprivate static func threeNodes(
         jobs: Int = 1,
-        speaks: Int = ClusterState.newestVersion,
         _ change: (inout JobSpecification) -> Void = { _ in }
     ) -> Bench {
         var bench = Bench()
@@ -15,7 +14,6 @@ extension Bench {
             bench.node(number) {
                 $0.site = SiteID(rawValue: number == 3 ? "south" : "north")
                 $0.memory = .gibibytes(4)
-                $0.speaks = speaks
             }
         }
         for number in 1...jobs {
@@ -103,11 +101,5 @@ struct MigrationPlanTests {
         for command in MigrationPlan().commands(bench.state, now: Bench.at(3)) { bench.apply(command) }
         #expect(bench.state.liveJobs.count { $0.migration?.destination == Bench.node(2) } == 1)
         #expect(bench.state.liveJobs.count { $0.migration != nil } == 1)
-    }
-
-    @Test func noJobMigratesUntilAllNodesSupportIt() {
-        var bench = Bench.threeNodes(speaks: 5)
-        bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3))))
-        #expect(MigrationPlan().commands(bench.state, now: Bench.at(3)).isEmpty)
     }
 }

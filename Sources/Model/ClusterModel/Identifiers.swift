@@ -101,7 +101,7 @@ package enum NodeRole: String, Sendable, Codable, CaseIterable {
     case gateway
 }
 
-/// Whether a text can name an account, queue or reservation; capitals, `_` and `@` let a site keep its names from Slurm.
+/// Whether a text can name an account, queue or reservation; a site can keep its names from Slurm.
 package func isSchedulingName(_ text: String) -> Bool {
     text.utf8.allSatisfy { $0 < 0x80 } && isDNSLabel(String(text.lowercased().map { ["_": "a", "@": "-"][$0] ?? $0 }))
 }

@@ -10,7 +10,6 @@ extension Problem {
         let job = name("jobName")
         let detail = name("detail")
         let answering = count("votersAnswering")
-        // Keep the prefixes "Job '" and "Node ": 0.4.0 agents recognize problems of jobs and peers by them.
         switch reason.code {
         case .noQuorum:
             let remedy =

@@ -135,9 +135,9 @@ extension Reason.Code {
     package static let networkProblem = Self(rawValue: "networkProblem")
     /// A machine class cannot start machines, or its budget is running out.
     package static let autoscalingProblem = Self(rawValue: "autoscalingProblem")
-    /// A job needs attention, according to a 0.4.0 agent.
+    /// Jobs that the viewer may not see need attention.
     package static let jobProblem = Self(rawValue: "jobProblem")
-    /// Anything else that a 0.4.0 agent reports.
+    /// A problem whose code is missing.
     package static let agentProblem = Self(rawValue: "agentProblem")
     /// More problems exist than one reply lists.
     package static let moreProblems = Self(rawValue: "moreProblems")

@@ -37,7 +37,10 @@ enum CommandSuggestions {
             "suspend": "checkpoint", "requeue": "restart", "dispatch": "submit",
         ],
         "service": ["stop": "scale", "pause": "scale", "suspend": "scale", "start": "scale", "resume": "scale"],
-        "function": ["stop": "pause", "suspend": "pause", "start": "resume", "run": "call", "invoke": "call"],
+        "function": [
+            "stop": "pause", "suspend": "pause", "start": "resume", "run": "call", "invoke": "call", "result": "fetch",
+        ],
+        "dataset": ["get": "fetch"],
         "workspace": ["pause": "stop", "suspend": "stop", "start": "open", "resume": "open"],
         "node": ["uncordon": "undrain", "evacuate": "drain"],
         "checkpoint": ["check": "verify"],
@@ -122,7 +125,9 @@ enum CommandSuggestions {
         _ word: String,
         of group: any ParsableCommand.Type
     ) -> (any ParsableCommand.Type)? {
-        group.configuration.subcommands.first { $0.configuration.commandName == word }
+        group.configuration.subcommands.first {
+            $0.configuration.commandName == word || $0.configuration.aliases.contains(word)
+        }
     }
 
     /// The group's own verb for the act that the word names.

@@ -3,7 +3,7 @@ package import RPCMessages
 import SwiftProtobuf
 
 extension Reason {
-    /// Reads a reason from its message; nil if it is absent, as in answers of 0.4.0 agents.
+    /// Reads a reason from its message; nil if it is absent.
     package init?(_ wire: WireReason) {
         guard !wire.code.isEmpty else { return nil }
         self.init(

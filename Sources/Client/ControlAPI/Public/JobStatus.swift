@@ -47,7 +47,7 @@ public struct JobStatus: Sendable, Hashable, Identifiable {
     public let warnings: [String]
     /// The reason why the job's start or a requested operation is delayed, or nil if there is no delay.
     public let waitsFor: String?
-    /// Why the job is queued, for programs; agents up to 0.4.0 give none.
+    /// Why the job is queued, for programs.
     public let waitReason: GodwitReason?
     /// The node on which the job runs or ran, if any.
     public let node: String?

@@ -192,7 +192,7 @@ def restricted(cluster: Cluster) -> None:
     ada, folder, south = User(cluster, "ada"), sample(cluster, "local"), at(cluster, "south1")
     ada.refused(f"dataset create local {folder} --site south", "node south1 with --agent")
     ada.run(f"dataset create local {folder} --site south {south}")
-    for line in (f"get local {folder}-copy", f"update local {folder}", "withdraw local --file large -y"):
+    for line in (f"fetch local {folder}-copy", f"update local {folder}", "withdraw local --file large -y"):
         ada.refused(f"dataset {line}", "must not leave")
     expect_download(ada, f"local {south}", folder)
     expect(not stored(cluster, "local", "north*"), "a node in the north has some of it")
