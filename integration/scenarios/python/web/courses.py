@@ -47,7 +47,7 @@ def set_course(cluster: Cluster, *steps: dict[str, Any], **keys: Any) -> None:
     prepare(cluster)
     time.sleep(1 - time.time() % 1)
     exercises = [{"name": "first", "steps": list(steps)}] if steps else []
-    teach(cluster, "set", "-", text=json.dumps({"course": "cloud", "from": moment(), "exercises": exercises} | keys))
+    teach(cluster, "apply", "-", text=json.dumps({"course": "cloud", "from": moment(), "exercises": exercises} | keys))
 
 
 def report(cluster: Cluster, user: str = TEACHER) -> dict[str, Any]:
@@ -79,7 +79,7 @@ def mistakes(cluster: Cluster) -> None:
         ({"course": "thesis"}, NOT_FOUND, "--add-teacher"),
         (lessons, NOT_FOUND, "template"),
     ]:
-        said = teach(cluster, "set", "-", text=json.dumps({"course": "cloud"} | keys), status=status)
+        said = teach(cluster, "apply", "-", text=json.dumps({"course": "cloud"} | keys), status=status)
         expect(remedy in said, said)
     cluster.godwit("course", "apply", "-", text="course: cloud", user="ada", status=FORBIDDEN)
     cluster.godwit("account", "set", "cloud", "--add-member", USER, user=TEACHER, status=FORBIDDEN)
@@ -239,7 +239,7 @@ def large_course(cluster: Cluster) -> None:
         {"name": f"task-{number}", "steps": [kind | {"name": f"task-{number}"} for kind in kinds]}
         for number in range(EXERCISES)
     ]
-    teach(cluster, "set", "-", text=json.dumps({"course": "large", "exercises": exercises}))
+    teach(cluster, "apply", "-", text=json.dumps({"course": "large", "exercises": exercises}))
     teach(cluster, "progress", "large")
     cluster.ingress.kill()
     write_activities(next(cluster.ingress.folder.glob("state/state/records.sqlite")))
