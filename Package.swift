@@ -210,12 +210,11 @@ let layers: [[Target]] = [
                 "Jobs",
                 [
                     "ResourceSamples", "QoS", "Checkpointing", "Queueing", "Placement", "Storage", "Tunnels",
-                    "FileJournal", "Containers", "ImageStore", "BatchSystem", "GPU", "Copies", "DatasetFiles",
-                    "Recipes",
+                    "FileJournal", "Containers", "ImageStore", "BatchSystem", "GPU", "Copies",
                 ]
             ),
             module("Cluster", ["Placement", "Digests", "Storage", "Gossip", "Secrets", "Jobs"]),
-            module("Certificates", ["Digests", "ACME"]),
+            module("Certificates", ["Digests"]),
             module("Users", ["YAML", "OpenID", "Certificates"]),
             module("Ports", ["Containers"]),
             module("Scaling", ["Placement", "Providers", "Jobs", "Certificates"]),
@@ -236,34 +235,75 @@ let layers: [[Target]] = [
                     "Copies", "Jobs", "Records", "Notifications", "Files",
                 ]
             ),
-            module("Functions", ["FunctionPlanning", "Secrets"]),
-            module(
-                "Triggers",
-                [
-                    "AccessRules", "Placement", "Storage", "Containers", "HTTPClient", "Secrets", "Jobs", "Files",
-                    "Functions",
-                ]
-            ),
             module(
                 "Control",
                 [
                     "JobFile", "ResourceSamples", "Checkpointing", "Queueing", "Placement", "ServicePlanning", "SWIM",
                     "YAML", "Storage", "Containers", "ImageStore", "GPU", "Gossip", "Secrets", "Copies", "Jobs",
-                    "Cluster", "Certificates", "Records", "Functions",
+                    "Cluster", "Certificates", "Records",
+                ]
+            ),
+            module("FeatureCore", ["Secrets", "Jobs", "Files", "Datasets", "Control"]),
+        ]
+    ),
+    layer(
+        "Features",
+        shared: [
+            "ClusterModel", "JobModel", "ClusterState", "AgentConfiguration", "Waiting", "LinuxSystem", "Transport",
+            "Replication", "SubsystemCore", "FeatureCore", lifecycle, logging,
+        ],
+        [
+            module(
+                "Builds",
+                ["ResourceSamples", "DatasetFiles", "Recipes", "Containers", "Secrets", "Jobs", "Files", "Datasets"]
+            ),
+            module("Scans", ["ResourceSamples", "Jobs"]),
+            module(
+                "Functions",
+                [
+                    "FunctionPlanning", "Raft", "TLS", "ControlMessages", "Methods", "Peers", "Secrets", "Jobs",
+                    "Files", "Control", protobuf,
                 ]
             ),
             module(
-                "Agent",
+                "Triggers",
                 [
-                    "ResourceSamples", "QoS", "Placement", "YAML", "Storage", "Tunnels", "Containers", "ImageStore",
-                    "HAProxy", "BatchSystem", "Providers", "GPU", "Joining", "ACME", "HTTPServer", "Gossip", "Secrets",
-                    "Sites", "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users", "Ports", "Scaling",
-                    "Monitoring", "Services", "Ingress", "IngressAccess", "Records", "Notifications", "Files",
-                    "Datasets", "Functions",
-                    "Triggers", "Control", "JobFile",
-                    unixSignals,
+                    "AccessRules", "Placement", "Storage", "Containers", "HTTPClient", "ControlMessages", "Methods",
+                    "Peers", "Secrets", "Jobs", "Files", "Functions", protobuf,
                 ]
             ),
+            module("Delivery", ["Raft", "TLS", "ControlMessages", "Methods", "Control", "Triggers", protobuf]),
+            module("Calls", ["ResourceSamples", "Containers", "Jobs", "Files"]),
+            module("AWSOverflow", ["Placement", "Containers", "Jobs", "Calls"]),
+            module("RemoteGPUs", ["JobFile", "YAML", "Containers", "Jobs", "Control"]),
+            module(
+                "Courses",
+                [
+                    "JobFile", "YAML", "Storage", "TLS", "ControlMessages", "Methods", "Peers", "Records", "Control",
+                    protobuf,
+                ]
+            ),
+            module("ACMEOrders", ["Raft", "TLS", "ACME", "Secrets", "Certificates", "Control"]),
+        ]
+    ),
+    layer(
+        "Assembly",
+        [
+            module(
+                "Agent",
+                [
+                    "ClusterModel", "JobModel", "JobFile", "AgentConfiguration", "ResourceSamples", "ClusterState",
+                    "QoS", "Placement", "Raft", "Waiting", "LinuxSystem", "YAML", "Storage", "Tunnels", "Containers",
+                    "ImageStore", "HAProxy", "BatchSystem", "Providers", "GPU", "TLS", "Transport", "ControlMessages",
+                    "Methods", "Joining", "ACME", "HTTPServer", "Telemetry", "Replication", "SubsystemCore", "Peers",
+                    "Gossip", "Secrets", "Sites", "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users",
+                    "Ports", "Scaling", "Monitoring", "Services", "Ingress", "IngressAccess", "Records",
+                    "Notifications", "Files", "Datasets", "Control", "FeatureCore",
+                    "Builds", "Scans", "Functions", "Triggers", "Delivery", "Calls", "AWSOverflow", "RemoteGPUs",
+                    "Courses", "ACMEOrders",
+                    lifecycle, logging, metrics, nio, protobuf, unixSignals,
+                ]
+            )
         ]
     ),
     layer(
@@ -400,6 +440,7 @@ let layers: [[Target]] = [
         tests("JobsTests", ["AgentTestSupport", logging, nio]),
         tests("SubsystemsTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["Ignore"]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
+        tests("FeaturesTests", ["Builds", "Scans", "AWSOverflow"]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
         tests("ClusterSetupTests", ["YAML", "ClusterSetup", protobuf]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),

@@ -71,12 +71,14 @@ final class ControlBench: Sendable {
         problems = AgentProblems(node: facts, replica: replica, controller: controller) { [] }
         let subsystems: [Subsystem] = [
             .submissions(
-                on: facts,
-                lookup: lookup,
-                checks: checks,
-                controller: controller,
-                metrics: bench.metrics,
-                now: now
+                Submissions(
+                    on: facts,
+                    lookup: lookup,
+                    checks: checks,
+                    controller: controller,
+                    metrics: bench.metrics,
+                    now: now
+                )
             ),
             .jobChanges(on: facts, lookup: lookup, controller: controller, liveness: liveness, now: now),
             .jobQueries(

@@ -14,6 +14,7 @@ import Testing
 import Transport
 
 @testable import ACME
+@testable import ACMEOrders
 @testable import Agent
 @testable import AgentTestSupport
 @testable import Certificates

@@ -48,6 +48,7 @@ struct HostAbilityTests {
 /// A host with only what every host can do.
 struct BareHost: ContainerHost {
     private let base: any ContainerHost
+    let abilities = HostAbilities()
 
     init(_ base: any ContainerHost) { self.base = base }
 

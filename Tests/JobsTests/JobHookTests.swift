@@ -19,15 +19,17 @@ struct JobHookTests {
         let journal: Journal
         var fails = false
         var gate: Gate?
+        var onlyJob: String?
 
-        func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+        func applies(to record: JobRecord) -> Bool { onlyJob == nil || onlyJob == record.specification.name }
+
+        func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
             journal.lines.append("prestart \(name)")
             if fails { throw SimulatedContainerHost.PlantedFailure(description: "no port is free") }
             plan.specification.arguments.append(name)
         }
 
-        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
-        {
+        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: RunContext) async {
             journal.lines.append("running \(name)")
             try? await gate?.pass()
         }
@@ -36,13 +38,13 @@ struct JobHookTests {
             _ key: ContainerKey,
             with exit: ContainerExit,
             lastSample: CgroupSample?,
-            in context: HookContext
+            in context: RunContext
         ) async -> [Command] {
             journal.lines.append("exited \(name)")
             return [.job(.note([Decision(time: context.now(), job: key.job, kind: .transferred, sentence: name)]))]
         }
 
-        func cleanup(_ key: ContainerKey, in context: HookContext) async { journal.lines.append("cleanup \(name)") }
+        func cleanup(_ key: ContainerKey, in context: RunContext) async { journal.lines.append("cleanup \(name)") }
     }
 
     @Test func `Hooks complete the plan, report before the exit, and clean up in reverse`() async throws {
@@ -59,6 +61,19 @@ struct JobHookTests {
             ]
         )
         #expect(try await bench.sentences(id, .transferred) == ["a", "b"])
+        await bench.stop()
+    }
+
+    @Test func `A job runs only the hooks that apply to it`() async throws {
+        let bench = Bench()
+        let journal = Journal()
+        try await bench.start(hooks: [
+            Hook(name: "a", journal: journal, onlyJob: "other"), Hook(name: "b", journal: journal, onlyJob: "job"),
+        ])
+        let id = try await bench.running(Bench.specification { $0.name = "job" })
+        bench.host.end(bench.key(id), .exited(code: 0))
+        try await Bench.wait { await bench.controller.runners[id] == nil }
+        #expect(await journal.lines == ["prestart b", "running b", "exited b", "cleanup b", "cleanup a"])
         await bench.stop()
     }
 

@@ -10,18 +10,6 @@ import Testing
 @testable import Jobs
 @testable import Replication
 
-/// Every file reads `3/4`, except that `/hung` first blocks until `hungMount` is signalled.
-extension SimulatedContainerHost: ProgressHost {
-    fileprivate static let hungMount = Result { try ThreadEvent() }
-
-    func newestOutput(of key: ContainerKey, after position: inout LogPosition) -> [LogLine] { [] }
-
-    func tail(of path: String, in key: ContainerKey, limit: Int) throws -> [UInt8]? {
-        if path == "/hung" { _ = try Self.hungMount.get().wait(within: .seconds(600)) }
-        return Array("3/4".utf8)
-    }
-}
-
 @Suite(.timeLimit(.minutes(5)))
 struct MeasuringTests {
     @Test func aHungFileDelaysNeitherOtherJobsNorItsOwnEnd() async throws {

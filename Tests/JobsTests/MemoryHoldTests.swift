@@ -5,12 +5,6 @@ import Testing
 @testable import AgentTestSupport
 @testable import Jobs
 
-extension SimulatedContainerHost: MemoryGrowthHost {
-    func excessiveMemoryUse(of key: ContainerKey) -> ByteCount? { nil }
-    func setMemoryHoldExpires(_ expires: Bool, of key: ContainerKey) {}
-    func renewMemoryHold(of key: ContainerKey) {}
-}
-
 @Suite(.timeLimit(.minutes(5)))
 struct MemoryHoldTests {
     @Test func `A hold expires only while the job's account has no memory quota`() async throws {

@@ -1,6 +1,5 @@
 import ClusterState
 import Containers
-import DatasetFiles
 import JobModel
 import Jobs
 
@@ -9,7 +8,6 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     private struct UnexpectedCall: Error {}
 
     func imageAccess(of job: JobID) -> ImageAccess { ImageAccess() }
-    func imageAccess(of job: JobID, forBase reference: String) -> ImageAccess { ImageAccess() }
     func imageAccess(of job: JobID, forExtra image: JobSpecification.ImageSource) -> ImageAccess { ImageAccess() }
     func didStore(_ placement: ResultPlacement, of job: JobRecord) {}
     func requireSpace(for job: JobID, keeping folder: String?) {}
@@ -32,16 +30,8 @@ struct NoSupplier: JobSupplier, DatasetSupplier {
     ) throws -> StagingReport {
         throw UnexpectedCall()
     }
-    func storeResult(_ folder: String, of call: JobID) throws -> [String] { throw UnexpectedCall() }
-    func callService(for call: JobID) throws -> [String] { throw UnexpectedCall() }
     func datasetCopies(of job: JobID) throws -> [ContainerFile] { throw UnexpectedCall() }
     func datasetMounts(of job: JobID) throws -> [SuppliedMount] { throw UnexpectedCall() }
     func imageLayout(of job: JobID) throws -> String { throw UnexpectedCall() }
-    func buildSource(of job: JobID) throws -> (manifest: Manifest, folder: String) { throw UnexpectedCall() }
-    func fetchCommit(of: GitSource, login: String?, into: String, for: JobID) throws -> GitCheckout {
-        throw UnexpectedCall()
-    }
-    func gitVersion(of: GitSource, login: String?, in: String, for: JobID) throws -> String? { throw UnexpectedCall() }
-    func lastImage(of job: JobID) throws -> String? { throw UnexpectedCall() }
     func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) throws { throw UnexpectedCall() }
 }

@@ -12,8 +12,7 @@ struct UnknownOutcomeTests {
     private struct StartHook: JobHook {
         let gate: Gate
 
-        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async
-        {
+        func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: RunContext) async {
             try? await gate.pass()
         }
     }

@@ -7,7 +7,7 @@ struct MessageTests {
     static let reader = "Sources/Model/ClusterModel/LegacyMessages.swift"
     /// These parse what other programs print, or files of other systems.
     static let foreign = [
-        "Sources/System/", "Sources/Client/ForeignJobs/", "Sources/Subsystems/Jobs/Scans/ScanReport.swift",
+        "Sources/System/", "Sources/Client/ForeignJobs/", "Sources/Features/Scans/ScanReport.swift",
         "Sources/Client/ClusterSetup/SSH/SSHFailure.swift",
     ]
 

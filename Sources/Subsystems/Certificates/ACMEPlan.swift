@@ -4,7 +4,7 @@ package import JobModel
 /// Decides which ACME certificate the leader orders next, and explains why a route has none.
 package struct ACMEPlan: Sendable {
     /// What the leader does next.
-    enum Step: Equatable {
+    package enum Step: Equatable {
         /// Orders a certificate; the record already counts this attempt.
         case order(CertificateOrder)
         case forget(host: String)
@@ -41,7 +41,7 @@ package struct ACMEPlan: Sendable {
     }
 
     /// The next step, or nil if nothing is due; hosts that have failed less often come first.
-    func step(_ state: ClusterState, now: Timestamp) -> Step? {
+    package func step(_ state: ClusterState, now: Timestamp) -> Step? {
         guard let server = settings.server, obstacle == nil else { return nil }
         let orders = state.secrets.acme?.orders ?? []
         let ordersByHost = Dictionary(orders.map { ($0.host, $0) }) { first, _ in first }
@@ -137,5 +137,5 @@ extension Reason.Code {
     /// A route with `tls: acme` has no certificate, because the order failed or a limit is reached.
     static let certificateMissing = Self(rawValue: "certificateMissing")
     /// The leader cannot order certificates, or a renewal has failed.
-    static let acmeProblem = Self(rawValue: "acmeProblem")
+    package static let acmeProblem = Self(rawValue: "acmeProblem")
 }

@@ -1,7 +1,6 @@
 package import Certificates
 package import Cluster
 import ControlMessages
-package import Gossip
 package import JobModel
 package import Jobs
 package import Logging
@@ -12,74 +11,34 @@ import ServiceLifecycle
 package import Storage
 package import SubsystemCore
 import SwiftProtobuf
-package import Telemetry
 
 // Each function builds the handlers of one group of RPC methods, passing them only the dependencies that they use.
 extension Subsystem {
-    /// Submits, plans and restarts jobs, starts the runs of schedules, and builds the commits of followed branches.
+    /// Submits, plans and restarts jobs, applies services, and starts the runs of schedules.
     package static func submissions(
-        on node: LocalNodeInfo,
-        lookup: JobLookup,
-        checks: AdmissionChain,
-        controller: NodeController,
-        gossip: GossipService? = nil,
-        link: (any PeerLink)? = nil,
-        services: ServiceHandlerDependencies = ServiceHandlerDependencies(),
-        functions: FunctionHandlerDependencies? = nil,
-        metrics: AgentMetrics,
-        now: @escaping @Sendable () -> Timestamp
+        _ submissions: Submissions,
+        services: ServiceHandlerDependencies = ServiceHandlerDependencies()
     ) -> Subsystem {
-        let replica = lookup.replica
-        let secrets = checks.secrets
-        let submitter = FlowSubmitter(
-            replica: replica,
-            controller: controller,
-            lookup: lookup,
-            secrets: secrets,
-            metrics: metrics,
-            now: now
-        )
-        let submit = SubmitHandler(
-            node: node,
-            replica: replica,
-            controller: controller,
-            checks: checks,
-            secrets: secrets,
-            forecaster: Forecaster(node: node, replica: replica, controller: controller, gossip: gossip),
-            paths: PathCheck(node: node.node, replica: replica, controller: controller, link: link),
-            submitter: submitter,
-            metrics: metrics,
-            now: now
-        )
+        let submit = submissions.handler
         let restart = RestartHandler(
-            replica: replica,
-            lookup: lookup,
-            checks: checks,
-            secrets: secrets,
-            submitter: submitter,
-            deadlines: DeadlineGuard(replica: replica, controller: controller, now: now),
-            now: now
+            replica: submit.replica,
+            lookup: submissions.lookup,
+            checks: submit.checks,
+            secrets: submit.secrets,
+            submitter: submit.submitter,
+            deadlines: DeadlineGuard(replica: submit.replica, controller: submit.controller, now: submit.now),
+            now: submit.now
         )
-        let builds = DeliveryBuilds(
-            cluster: node.cluster,
-            checks: checks,
-            submitter: submitter,
-            listBranch: services.listBranch
-        )
-        let deliveries = DeliveryService(builds, hub: lookup.hub)
-        let functionHandler = functions.map {
-            FunctionHandler(submitHandler: submit, dependencies: $0, deliveries: deliveries)
-        }
+        let routes = [
+            submit.routes, restart.routes, ContinueHandler(restarts: restart).routes,
+            AcceptHandler(restarts: restart).routes,
+            ServiceHandler(submitHandler: submit, dependencies: services).routes,
+            TrashHandler(checks: submit.checks).routes,
+        ]
         return Subsystem(
             "submissions",
-            routes: submit.routes + restart.routes + ContinueHandler(restarts: restart).routes
-                + AcceptHandler(restarts: restart).routes + [
-                    Route(.gitCommit, builds.commit)
-                ]
-                + ServiceHandler(submitHandler: submit, dependencies: services, deliveries: deliveries).routes
-                + (functionHandler?.routes ?? []) + TrashHandler(checks: checks).routes,
-            controllers: [ScheduleController(), TrashController()],
-            services: [deliveries]
+            routes: routes.flatMap(\.self),
+            controllers: [ScheduleController(), TrashController()]
         )
     }
 
@@ -256,17 +215,12 @@ extension Subsystem {
         return Subsystem("trust", routes: routes.flatMap(\.self))
     }
 
-    /// Manages accounts, courses, queues, reservations and node labels.
+    /// Manages accounts, queues, reservations and node labels.
     package static func shares(
         replica: Replica,
         controller: NodeController,
         now: @escaping @Sendable () -> Timestamp
     ) -> Subsystem {
-        let routes = [
-            ShareHandler(replica: replica, controller: controller, now: now).routes,
-            CourseHandler(replica: replica, now: now).routes,
-            CourseReportHandler(replica: replica, now: now).routes,
-        ]
-        return Subsystem("shares", routes: routes.flatMap(\.self))
+        Subsystem("shares", routes: ShareHandler(replica: replica, controller: controller, now: now).routes)
     }
 }

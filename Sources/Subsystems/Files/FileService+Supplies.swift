@@ -13,6 +13,7 @@ extension FileService: JobSupplier {
         await imageAccess(for: replica.state.job(id))
     }
 
+    /// The credentials and rules for fetching a base image of a build.
     package func imageAccess(of id: JobID, forBase reference: String) async -> ImageAccess {
         let state = await replica.state
         var access = await imageAccess(for: state.job(id))

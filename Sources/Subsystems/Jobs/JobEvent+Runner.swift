@@ -1,5 +1,5 @@
-import ClusterState
-import JobModel
+package import ClusterState
+package import JobModel
 
 // The events that a node adds to a job's history.
 extension JobEvent {
@@ -109,7 +109,7 @@ extension JobEvent {
 
 extension Command {
     /// Adds an event to a job's history.
-    static func recordEvent(_ event: JobEvent, of job: JobID, at time: Timestamp) -> Command {
+    package static func recordEvent(_ event: JobEvent, of job: JobID, at time: Timestamp) -> Command {
         .job(.note([event.decision(for: job, at: time)]))
     }
 }

@@ -46,7 +46,7 @@ extension NodeController {
             _ = await waitUnlessCutOff(for: comparison)
         }
         await reconcile(relevantJobs(await newestState).map(\.id))
-        for key in host.migration?.retainedDumpsWithLocks() ?? [] {
+        for key in host.abilities.migration?.retainedDumpsWithLocks() ?? [] {
             runner(for: key.job).keptDump = key
             await reconcile([key.job])
         }

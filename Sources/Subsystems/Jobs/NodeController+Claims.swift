@@ -249,7 +249,7 @@ extension NodeController {
         guard state.isStandalone else { return nil }
         if specification.isMirrored {
             let remedy = "start an agent on a login node with `batch.mirror: true`"
-            return host.mirroring?.isEnabled == true
+            return host.abilities.mirroring?.isEnabled == true
                 ? nil : "it has a `batchScript`, and the node does not submit batch jobs; \(remedy)"
         }
         if let memory = specification.resources.memory, memory > settings.memory {

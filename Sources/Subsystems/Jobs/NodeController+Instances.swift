@@ -38,7 +38,7 @@ extension NodeController {
                 let instance = record.instance
             else { continue }
             func connections(includingInnerOnesTo port: Int?) -> Int? {
-                guard let host = host as? any InstanceHost else { return 0 }
+                guard let host = host.abilities.instances else { return 0 }
                 return host.connectionCount(to: port, in: status.key, ignoring: state.ignoredClients(of: record))
             }
             usageByJob = usageByJob ?? [:]
@@ -56,7 +56,7 @@ extension NodeController {
             if let last = status.usageSnapshot, sample.time >= last.sample.time {
                 guard sample.time - last.sample.time >= UsageSnapshot.minimumInterval else { continue }
                 if sample.usage(since: last.sample) ?? .zero > 0.5 {
-                    snapshot.threads = (host as? any InstanceHost)?.threadTimes(of: status.key) ?? [:]
+                    snapshot.threads = host.abilities.instances?.threadTimes(of: status.key) ?? [:]
                 }
                 var usage = last.usage(until: snapshot)
                 usage.allocation = status.allocation

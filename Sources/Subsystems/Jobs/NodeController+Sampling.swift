@@ -67,7 +67,7 @@ extension NodeController {
         let spare = max(0, idle - externalLoad.rawValue)
         for (job, runner) in runners where runner.container?.exit == nil {
             runner.container?.estimatePressure(spare: spare) {
-                RunQueueMeter.runnableThreads(of: (host as? any ProcessHost)?.processes(of: job) ?? [])
+                RunQueueMeter.runnableThreads(of: host.abilities.processes?.processes(of: job) ?? [])
             }
             runner.container?.countAvailable(idle: idle)
             runner.container?.measureParallelism(spare: spare)

@@ -47,7 +47,9 @@ extension NodeController {
     }
 
     private func isWorthSaving(_ status: ContainerStatus, _ state: ClusterState) -> Bool {
-        guard host.checkpoints != nil, status.exit == nil, let record = state.job(status.key.job) else { return false }
+        guard host.abilities.checkpoints != nil, status.exit == nil, let record = state.job(status.key.job) else {
+            return false
+        }
         return record.specification.checkpoint.recovery == .restore && record.state != .stopping
             && !settings.missingFeatures.contains(record.specification.checkpointFeature)
     }

@@ -59,6 +59,9 @@ package import Waiting
     private(set) var runners: [JobID: JobRunner] = [:]
     /// Nil until the first use, because the standard hooks refer to this controller.
     private var storedHooks: [any JobHook]?
+    /// The hooks that features add to those of the core.
+    let featureHooks: [any JobHook]
+    let featureDrivers: [JobExecution: any FeatureDriver]
     let writer: StateWriter
     let taskReporter: TaskReporter
     var blockSizes = BlockSizes()
@@ -94,12 +97,23 @@ package import Waiting
     /// The Raft log index of the last state that ``newestState`` returned.
     private var newestIndex: UInt64 = 0
 
-    /// The hooks that are called at each stage of a container's life, in order.
-    var hooks: [any JobHook] {
-        if let storedHooks { return storedHooks }
-        let standard = makeStandardHooks()
-        storedHooks = standard
-        return standard
+    /// Whether the node's lease lets it run jobs now.
+    package var hasLease: Bool { fence.mayRun }
+
+    /// The hooks that a job needs, in order; all of them without a record.
+    func hooks(for record: JobRecord?) -> [any JobHook] {
+        let all = storedHooks ?? makeStandardHooks()
+        storedHooks = all
+        guard let record else { return all }
+        return all.filter { $0.applies(to: record) }
+    }
+
+    /// The record of a job, while this incarnation of it is on this node.
+    package func currentRecord(of key: ContainerKey) async -> JobRecord? {
+        guard let record = await newestState.job(key.job), record.incarnation == key.incarnation, record.node == node,
+            record.state.mayHaveContainer
+        else { return nil }
+        return record
     }
 
     /// The replicated state, which is never older than a state that this property returned earlier.
@@ -135,6 +149,8 @@ package import Waiting
         endpoint: MigrationEndpoint = MigrationEndpoint(bytesPerSecond: 0, facts: { _ in MigrationFacts() }),
         fence: any Fence = NoFence(),
         hooks: [any JobHook]? = nil,
+        featureHooks: [any JobHook] = [],
+        featureDrivers: [JobExecution: any FeatureDriver] = [:],
         logger: Logger,
         now: @escaping @Sendable () -> Timestamp,
         monotonicNow: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
@@ -155,6 +171,8 @@ package import Waiting
         self.settings = settings
         self.fence = fence
         storedHooks = hooks
+        self.featureHooks = featureHooks
+        self.featureDrivers = featureDrivers
         writer = StateWriter(replica: replica, retry: settings.writeRetry, logger: logger)
         taskReporter = TaskReporter(node: node, writer: writer, now: now)
         self.logger = logger
@@ -173,7 +191,6 @@ package import Waiting
             group.addTask(name: "node.tick") { await self.tickUntilCancelled() }
             group.addTask(name: "node.fence") { await self.fenceUntilCancelled() }
             group.addTask(name: "node.mirrors") { await self.cancelOrphanedMirrors() }
-            group.addTask(name: "node.remote") { await self.cancelOrphanedRemoteCalls() }
             group.addTask(name: "node.retired") {
                 for await _ in self.deletionRequests.stream {
                     await self.deleteRetiredCheckpoints(await self.newestState)

@@ -51,6 +51,9 @@ extension Command {
 }
 
 extension OutputReport {
+    /// What stands for the warnings about files whose names are sensitive.
+    package static let redactedWarning = "Some files were renamed or left out; their names are withheld."
+
     /// The report without the names of the job's files.
     var redactingPaths: OutputReport {
         var report = self
@@ -60,9 +63,7 @@ extension OutputReport {
         if omissions.contains(where: { $0.contains("left out") }) {
             report.omissions = ["Some files were left out of its output; their names are withheld."]
         }
-        if !warnings.isEmpty {
-            report.warnings = ["Some files were renamed or left out; their names are withheld."]
-        }
+        if !warnings.isEmpty { report.warnings = [Self.redactedWarning] }
         report.staging.files = staging.files.map { (path: "", destination: "", size: $0.size) }
         return report
     }

@@ -63,7 +63,7 @@ struct ServiceAdmission {
             call
         )
         remarks += try await handler.certificateChecks(in: state).admit(specification.service, of: owner)
-        remarks += try await handler.deliveries.builds.check(
+        remarks += try await handler.dependencies.deliveries.check(
             specification,
             replacing: existing?.record,
             of: owner,

@@ -1,5 +1,5 @@
 package import Certificates
-package import ClusterState
+import ClusterState
 package import ControlMessages
 import JobFile
 package import JobModel
@@ -13,15 +13,13 @@ import Transport
 
 /// The dependencies of the service handlers on other subsystems.
 package struct ServiceHandlerDependencies: Sendable {
-    /// Finds the commit that a git source names, with the rights of a build job.
-    package typealias BranchLister = @Sendable (GitSource, JobRecord) async throws -> String
     /// Asks an ingress node about its proxy; returns nil if it does not answer.
     package typealias IngressAsker = @Sendable (NodeID, WireIngressStatusRequest) async -> WireIngressStatusReply?
 
     /// Finds out what the proxies have loaded.
     package var askIngress: IngressAsker = { _, _ in nil }
-    /// Lists the branches that services and functions follow.
-    package var listBranch: BranchLister = { _, _ in throw RPCFailure(.conflict, "this agent lists no branches") }
+    /// Follows the branches of services.
+    package var deliveries: any ImageDelivery = NoDelivery()
     /// The request load that the nodes have reported; nil unless this agent is the leader.
     package var load: @Sendable () async -> ServiceLoad? = { nil }
     /// Says why routes with `tls: acme` have no certificate.
@@ -43,7 +41,7 @@ package struct ServiceHandlerDependencies: Sendable {
 struct ServiceHandler: Sendable {
     let submitHandler: SubmitHandler
     let dependencies: ServiceHandlerDependencies
-    let deliveries: DeliveryService
+    private var deliveries: any ImageDelivery { dependencies.deliveries }
     private var replica: Replica { submitHandler.replica }
     private var stacks: StackHandler { StackHandler(services: self) }
 

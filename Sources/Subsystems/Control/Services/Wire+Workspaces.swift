@@ -1,15 +1,16 @@
-import ClusterState
+package import ClusterState
 import ControlMessages
 import JobModel
 import SwiftProtobuf
 
 extension ServiceView {
     /// The state of a workspace, as shown to its owner.
-    enum WorkspaceState: String {
+    package enum WorkspaceState: String {
         case starting, restoring, running, stopping, asleep, removing
     }
 
-    var workspaceState: WorkspaceState {
+    /// What the workspace is doing.
+    package var workspaceState: WorkspaceState {
         if isRemoving { return .removing }
         if status.desired == 0 { return instances.allSatisfy(\.isAsleep) ? .asleep : .stopping }
         guard let job = instances.last else { return .starting }

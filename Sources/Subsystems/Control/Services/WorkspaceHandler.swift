@@ -1,7 +1,7 @@
-import ClusterState
+package import ClusterState
 import ControlMessages
-import JobFile
-import JobModel
+package import JobFile
+package import JobModel
 import Methods
 import Peers
 import Replication
@@ -14,7 +14,7 @@ import YAML
 ///
 /// A workspace is a personal service, made from a template, that is checkpointed while idle. It passes the same
 /// admission checks as any service of the user who opens it.
-struct WorkspaceHandler: Sendable {
+package struct WorkspaceHandler: Sendable {
     private static let waitLimitSeconds: UInt32 = 20
     /// The most workspaces per user, since each keeps a checkpoint and an address while it sleeps.
     private static let countLimit = 16
@@ -89,7 +89,8 @@ struct WorkspaceHandler: Sendable {
         _ = try await services.apply(job, call, isPlan: false, allowsInfeasible: true)
     }
 
-    static func template(_ name: String, in state: ClusterState) throws -> WorkspaceTemplate {
+    /// Finds a template by its name; the error lists those that exist.
+    package static func template(_ name: String, in state: ClusterState) throws -> WorkspaceTemplate {
         let all = state.access.workspaceTemplates
         if let found = all.first(where: { $0.name == name }) { return found }
         let remedy =
@@ -210,7 +211,7 @@ struct WorkspaceHandler: Sendable {
     }
 
     /// Reads a template and checks all its keys.
-    static func read(_ text: String) async throws -> WorkspaceFile {
+    package static func read(_ text: String) async throws -> WorkspaceFile {
         try await DocumentReader.parsing(byteCount: text.utf8.count) { try parse(text) }
     }
 

@@ -1,7 +1,7 @@
 import Peers
-import ClusterState
+package import ClusterState
 import ControlMessages
-import JobModel
+package import JobModel
 package import Replication
 import SwiftProtobuf
 import Transport
@@ -29,7 +29,7 @@ package struct JobLookup: Sendable {
     }
 
     /// Waits until the job's record fulfils the condition; the caller's time limit cancels the wait.
-    func wait(for id: JobID, until condition: (JobRecord) -> Bool) async throws -> JobRecord {
+    package func wait(for id: JobID, until condition: (JobRecord) -> Bool) async throws -> JobRecord {
         let subscription = hub.subscribe()
         defer { subscription.end() }
         if let record = try await replica.job(id), condition(record) { return record }

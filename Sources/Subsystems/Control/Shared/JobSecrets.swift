@@ -1,9 +1,9 @@
-import ClusterState
+package import ClusterState
 import ControlMessages
-import JobModel
+package import JobModel
 package import Replication
 package import Secrets
-import TLS
+package import TLS
 
 /// Encrypts a job's environment values and private files, and decides who may see them.
 package struct JobSecrets: Sendable {
@@ -21,16 +21,18 @@ package struct JobSecrets: Sendable {
     static let encryptedValue = "(sealed)"
 
     /// Whether the caller is the job's owner or an administrator; a node never sees the values.
-    static func showsSecrets(of record: JobRecord?, to caller: PeerIdentity) -> Bool {
+    package static func showsSecrets(of record: JobRecord?, to caller: PeerIdentity) -> Bool {
         guard case .user(_, let user, let right) = caller else { return false }
         return right == .admin || right == .submit && user == record?.submitter
     }
 
-    func encrypted(_ submission: Submission) async throws -> Submission {
+    /// The submission with its sensitive fields encrypted.
+    package func encrypted(_ submission: Submission) async throws -> Submission {
         try await secretManager?.encrypted(submission) ?? submission
     }
 
-    func decrypted(_ record: JobRecord) async throws -> JobSpecification {
+    /// The job's complete specification.
+    package func decrypted(_ record: JobRecord) async throws -> JobSpecification {
         try await secretManager?.specification(of: record, within: .seconds(2)) ?? record.specification
     }
 

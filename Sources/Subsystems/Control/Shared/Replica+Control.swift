@@ -1,15 +1,15 @@
-import ClusterState
-import JobModel
+package import ClusterState
+package import JobModel
 import Peers
 import Raft
-import Replication
+package import Replication
 import SubsystemCore
 import TLS
-import Transport
+package import Transport
 
 extension Replica {
     /// Proposes a change and throws its refusal, if any.
-    nonisolated func commit(_ command: Command) async throws -> Acceptance {
+    package nonisolated func commit(_ command: Command) async throws -> Acceptance {
         switch try await propose(command) {
         case .accepted(let acceptance): return acceptance
         case .refused(let refusal): throw refusal
@@ -17,7 +17,7 @@ extension Replica {
     }
 
     /// Proposes changes one after the other, up to the first refusal.
-    nonisolated func commit(each commands: [Command]) async throws -> [Acceptance] {
+    package nonisolated func commit(each commands: [Command]) async throws -> [Acceptance] {
         var acceptances: [Acceptance] = []
         for command in commands { acceptances.append(try await commit(command)) }
         return acceptances
@@ -41,7 +41,7 @@ extension Replica {
 /// Runs `change` again, up to four times, if the state that it had read was out of date when it committed.
 ///
 /// That can happen after a failover, when both the old and the new leader execute a retried request.
-func retryingIfStale<Reply>(_ change: () async throws -> Reply) async throws -> Reply {
+package func retryingIfStale<Reply>(_ change: () async throws -> Reply) async throws -> Reply {
     for _ in 0..<4 {
         do { return try await change() } catch let refusal as Refusal where refusal.code == .stale { continue }
     }
@@ -50,7 +50,12 @@ func retryingIfStale<Reply>(_ change: () async throws -> Reply) async throws -> 
 
 extension RPCCall {
     /// The user that a change is attributed to.
-    var user: UserID { UserID(rawValue: peer.commonName) }
+    package var user: UserID { UserID(rawValue: peer.commonName) }
+
+    /// Whether the request comes from an administrator, or from the job's owner.
+    package func manages(_ job: JobRecord) -> Bool {
+        peer.node == nil && peer.right != .call && (peer.right == .admin || user == job.submitter)
+    }
 }
 
 extension PeerQueries {

@@ -1,11 +1,11 @@
 package import Certificates
-import ClusterState
+package import ClusterState
 import ControlMessages
 package import JobModel
 import Placement
 package import Replication
-import TLS
-import Transport
+package import TLS
+package import Transport
 
 /// The checks that a job passes before it enters the cluster.
 package struct AdmissionChain: Sendable {
@@ -14,8 +14,8 @@ package struct AdmissionChain: Sendable {
         /// Checks the account, queue, priority, time limit, reservation and resources, and fills in their defaults.
         case shares
         case attachments, secrets, capabilities, notifications, image
-        /// Fills in the profile of a remote GPU; it names a folder to mount, so no job may bring its own.
-        case remoteGPU
+        /// Runs the checks that features have added.
+        case features
         /// Checks the host paths that the job uses, and chooses its Unix user.
         case access
         /// Decides whether the job is isolated from its node and other users, and whether it gets an address.
@@ -29,7 +29,7 @@ package struct AdmissionChain: Sendable {
     }
 
     /// A way for a job to enter the cluster, with the checks that apply to it, in order.
-    struct Entry {
+    package struct Entry: Sendable {
         let checks: [Check]
         /// The job's owner; nil if that is the caller.
         var owner: UserID?
@@ -39,13 +39,13 @@ package struct AdmissionChain: Sendable {
         var stateWithVolumes: ClusterState?
 
         /// A job from `job submit` or `job edit`; each job of a workflow is checked separately.
-        static let submission = Entry(checks: Check.allCases)
+        package static let submission = Entry(checks: Check.allCases)
 
         /// A plan by a user who may submit.
-        static let plan = Entry(checks: Check.allCases, isPlan: true)
+        package static let plan = Entry(checks: Check.allCases, isPlan: true)
 
         /// A plan by a user who may not submit, and so must learn nothing about secrets or paths.
-        static let preview = Entry(checks: [.shares], isPlan: true)
+        package static let preview = Entry(checks: [.shares], isPlan: true)
 
         /// An imported checkpoint, which brings no attachments or `notify`.
         ///
@@ -66,6 +66,7 @@ package struct AdmissionChain: Sendable {
     let secrets: JobSecrets
     let notifyRules: NotifyRules
     let resourceRules: ResourceRules
+    private let featureChecks: [any AdmissionCheck]
     /// Issues job tokens; nil if requests are unsigned, in which case jobs get no tokens.
     let callers: CallerCredentials?
     let now: @Sendable () -> Timestamp
@@ -75,6 +76,7 @@ package struct AdmissionChain: Sendable {
         secrets: JobSecrets,
         notifyRules: NotifyRules,
         resourceRules: ResourceRules = ResourceRules(),
+        featureChecks: [any AdmissionCheck] = [],
         callers: CallerCredentials? = nil,
         now: @escaping @Sendable () -> Timestamp
     ) {
@@ -82,6 +84,7 @@ package struct AdmissionChain: Sendable {
         self.secrets = secrets
         self.notifyRules = notifyRules
         self.resourceRules = resourceRules
+        self.featureChecks = featureChecks
         self.callers = callers
         self.now = now
     }
@@ -89,7 +92,7 @@ package struct AdmissionChain: Sendable {
     /// Runs the checks of an entry in order, and throws the first refusal.
     ///
     /// Returns the job with its scheduling options filled in, and the Unix user that it must run as, if any.
-    func admit(
+    package func admit(
         _ specification: JobSpecification,
         _ entry: Entry,
         _ call: RPCCall
@@ -98,7 +101,7 @@ package struct AdmissionChain: Sendable {
     }
 
     /// Admits a job with the rights of `peer`, who need not have made a request.
-    func admit(
+    package func admit(
         _ specification: JobSpecification,
         _ entry: Entry,
         by peer: PeerIdentity
@@ -152,9 +155,7 @@ package struct AdmissionChain: Sendable {
                 do { try await replica.state.access.checkImages(of: job) } catch {
                     throw RPCFailure(.forbidden, "\(error)", reason: Reason(.imageNotTrusted))
                 }
-            case .remoteGPU:
-                guard job.resources.gpuOptions != GPUOptions() else { continue }
-                job = try resourceRules.remoteGPUs.admit(job, in: await replica.state)
+            case .features: job = try applyFeatureChecks(to: job, in: await replica.state)
             case .access:
                 // Administrators are exempt, unless the job runs on the host's files, where root can read the agent's
                 // keys.
@@ -214,6 +215,11 @@ package struct AdmissionChain: Sendable {
         }
         if job.hasBareDeadline { job = await replica.state.estimated(job, of: owner, at: now()) }
         return (job, account)
+    }
+
+    /// The job with what the features fill in; throws if one of them refuses it.
+    func applyFeatureChecks(to job: JobSpecification, in state: ClusterState) throws -> JobSpecification {
+        try featureChecks.reduce(job) { try $1.admit($0, in: state) }
     }
 
     /// The token that lets the caller's job make requests as the caller; nil for an empty hash.

@@ -1,7 +1,7 @@
 import ClusterState
-import ControlMessages
+package import ControlMessages
 import JobFile
-import JobModel
+package import JobModel
 import LinuxSystem
 import Transport
 import Waiting
@@ -21,12 +21,14 @@ struct JobFileContents {
 }
 
 /// Parses users' job files, and reports all of their problems at once.
-struct DocumentReader: Sendable {
+package struct DocumentReader: Sendable {
     private static let smallDocuments = DedicatedExecutor(name: "godwit-documents")
     private static let largeDocuments = DedicatedExecutor(name: "godwit-large-documents")
 
+    package init() {}
+
     /// Parses outside the shared thread pool, since a large document takes seconds; small ones do not wait for those.
-    static func parsing<Value: Sendable>(
+    package static func parsing<Value: Sendable>(
         byteCount: Int,
         _ body: @escaping @Sendable () throws -> Value
     ) async throws -> Value {
@@ -88,7 +90,7 @@ struct DocumentReader: Sendable {
     }
 
     /// Reads a function, with the document's attachments.
-    func function(_ document: WireDocument) async throws -> JobSpecification {
+    package func function(_ document: WireDocument) async throws -> JobSpecification {
         let job = try await read(document).jobs.first
         if let job, job.function != nil { return job }
         throw RPCFailure(

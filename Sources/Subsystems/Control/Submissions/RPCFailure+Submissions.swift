@@ -1,6 +1,6 @@
 import ClusterState
-import JobModel
-import Transport
+package import JobModel
+package import Transport
 
 // Submission errors that carry a reason code.
 extension RPCFailure {
@@ -14,7 +14,7 @@ extension RPCFailure {
     }
 
     /// The job would miss its deadline or could not start; `job` is nil for a workflow, an array or a schedule.
-    static func infeasible(_ job: String?, cause: Reason?, _ explanation: String) -> RPCFailure {
+    package static func infeasible(_ job: String?, cause: Reason?, _ explanation: String) -> RPCFailure {
         let outcome = job.map { "'\($0)' was not submitted" } ?? "nothing was submitted"
         // Suggest a later deadline only if the deadline is the cause.
         let remedy = cause?.code == .deadlineTooEarly ? "Allow more time, or submit it" : "Submit it"

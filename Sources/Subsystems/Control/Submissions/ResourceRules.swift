@@ -1,17 +1,15 @@
 package import JobModel
 import Transport
 
-/// The default memory limit, the maximum process count and the remote GPU profiles that administrators have set.
+/// The default memory limit and the maximum process count that administrators have set.
 package struct ResourceRules: Sendable {
     private let defaultMemory: ByteCount
     private let processLimit: Int
-    let remoteGPUs: RemoteGPURules
 
     /// A `defaultMemory` of zero leaves jobs without a limit.
-    package init(defaultMemory: ByteCount = .zero, processLimit: Int = .max, remoteGPUProfiles: [String] = []) {
+    package init(defaultMemory: ByteCount = .zero, processLimit: Int = .max) {
         self.defaultMemory = defaultMemory
         self.processLimit = processLimit
-        remoteGPUs = RemoteGPURules(paths: remoteGPUProfiles)
     }
 
     /// Fills in the default memory limit, and refuses a job that asks for too many processes.

@@ -116,7 +116,7 @@ extension SubmitHandler {
         for var job in work.jobs {
             // Only admission adds a remote GPU's profile, which may have a warning.
             if job.resources.gpuFallback?.remote != nil {
-                job = (try? checks.resourceRules.remoteGPUs.admit(job, in: state)) ?? job
+                job = (try? checks.applyFeatureChecks(to: job, in: state)) ?? job
             }
             if let warning = controller.sizeWarning(job, state) { return warning }
         }

@@ -2,7 +2,7 @@ import CoreMetrics
 import TLS
 import ClusterState
 import ControlMessages
-import JobModel
+package import JobModel
 import Jobs
 import Methods
 import Placement
@@ -234,5 +234,5 @@ extension Reason.Code {
     /// The job would end after its deadline, or make another job miss its admitted deadline.
     static let deadlineTooEarly = Self(rawValue: "deadlineTooEarly")
     /// The node lacks the job's image or a folder that it mounts.
-    static let missingPath = Self(rawValue: "missingPath")
+    package static let missingPath = Self(rawValue: "missingPath")
 }

@@ -85,6 +85,7 @@ extension ContentService: DatasetSupplier {
         return mounts
     }
 
+    /// The folder of the newest image in a build's personal output dataset; nil if this node does not have it.
     package func lastImage(of id: JobID) async throws -> String? {
         guard let name = try await files.record(id).specification.outputDataset, name.isPersonal,
             let version = try await dataset(name).versions.last(where: \.isUsable)

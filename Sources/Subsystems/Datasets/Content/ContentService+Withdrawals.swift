@@ -11,14 +11,17 @@ extension ContentService {
     private static let withdrawalPeriod = Duration.seconds(300)
 
     /// Sets what deletes the copies that jobs have left on this node.
-    package func eraseOtherCopies(with eraser: any CopyEraser) { otherCopies.withLock { $0 = eraser } }
+    package func eraseOtherCopies(with erasers: [any CopyEraser]) { otherCopies.withLock { $0 = erasers } }
 
     /// Returns whether the withdrawals are finished on this node.
     func finish(_ withdrawals: [UnfinishedWithdrawal], isStoreClean: Bool) async throws -> Bool {
         guard !withdrawals.isEmpty else { return true }
-        let eraser = otherCopies.withLock { $0 }
-        let isErased = try await eraser?.eraseCopies(of: withdrawals) { try await self.includesWithdrawn($0) }
-        guard isErased != false, isStoreClean else { return false }
+        var isErased = true
+        for eraser in otherCopies.withLock({ $0 }) {
+            let isDone = try await eraser.eraseCopies(of: withdrawals) { try await self.includesWithdrawn($0) }
+            isErased = isErased && isDone
+        }
+        guard isErased, isStoreClean else { return false }
         let report = DatasetCommand.finishWithdrawals(times: withdrawals.map(\.time), node: node)
         return (try? await replica.propose(.dataset(report)))?.acceptance != nil
     }

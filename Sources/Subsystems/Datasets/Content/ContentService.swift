@@ -58,7 +58,7 @@ package final class ContentService: Sendable {
     let drafts = Mutex<[UserID: [Draft]]>([:])
     let reconcileState = Mutex(ReconcileState())
     /// Nil in an agent with simulated containers.
-    let otherCopies = Mutex<(any CopyEraser)?>(nil)
+    let otherCopies = Mutex<[any CopyEraser]>([])
     let collectionLock = AsyncMutex()
     private let transfers = Mutex<[UserID: Int]>([:])
 

@@ -17,7 +17,7 @@ extension NodeController {
         isReleasingAddresses = true
         Task(name: "addresses.release") {
             await bestEffort("release leased addresses") {
-                let used = try await host.network?.containerAddresses() ?? []
+                let used = try await host.abilities.network?.containerAddresses() ?? []
                 let commands = idle.filter { !used.contains($0.address) }.map { Command.flow(.releaseAddress($0)) }
                 if !commands.isEmpty { _ = try await replica.propose(commands) }
             }

@@ -133,7 +133,7 @@ actor CheckpointShell {
             begin(.capturingLayer, then: .layerCaptured) { [self, request = core.request] in
                 guard let folders = await folders else { throw CancellationError() }
                 // Record the files after the dump, since CRIU lets system calls finish that the freeze interrupted.
-                try await host.fileRollback?.recordFiles(
+                try await host.abilities.fileRollback?.recordFiles(
                     of: key,
                     as: .checkpoint(request.generation.rawValue, of: key.incarnation.rawValue),
                     oldest: subject.oldestSegment,

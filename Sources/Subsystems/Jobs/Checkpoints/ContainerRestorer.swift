@@ -113,8 +113,8 @@ import Telemetry
         _ plan: ContainerPlan,
         of record: JobRecord
     ) async -> (outcome: RestoreOutcome, shell: RestoreShell?) {
-        guard let host = host.checkpoints, plan.network == nil || host.network != nil else {
-            let missing: UnsupportedHostFeature = self.host.checkpoints == nil ? .checkpoints : .network
+        guard let host = host.abilities.checkpoints, plan.network == nil || host.abilities.network != nil else {
+            let missing: UnsupportedHostFeature = self.host.abilities.checkpoints == nil ? .checkpoints : .network
             return (.blocked("\(missing)", .restoreUnsupported), nil)
         }
         if let failure = await prepare(candidate, plan, of: record, on: host) { return (failure, nil) }
@@ -153,7 +153,7 @@ import Telemetry
                 of: record,
                 host: self.host,
                 checkpointStore: checkpointStore,
-                in: runner.hookContext
+                in: runner.context
             )
         else {
             return nil
@@ -297,7 +297,7 @@ import Telemetry
     ///
     /// If it returns false, no container exists and the instance can be started cold.
     func startClone(_ plan: ContainerPlan, of record: JobRecord) async -> Bool {
-        guard record.specification.type.servesRequests, let host = host.checkpoints,
+        guard record.specification.type.servesRequests, let host = host.abilities.checkpoints,
             let (source, entry) = await newestState.cloneSource(for: record)
         else { return false }
         let failure: String

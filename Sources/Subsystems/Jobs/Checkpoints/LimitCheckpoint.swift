@@ -105,6 +105,6 @@ extension JobRunner {
             && (record.state == .running || record.state == .checkpointing)
         let memory = status.recentSamples.last?.memory ?? .zero
         container?.limitCheckpoint.advance(record, isPossible: isPossible, memory: memory, now: moment)
-        TimeLimitHook(host: host).sendAlarm(in: hookContext)
+        TimeLimitHook(host: host).sendAlarm(in: context)
     }
 }

@@ -72,7 +72,9 @@ struct BlockRun {
         if runner.runtimeStatus == nil { runner.runtimeStatus = JobRuntimeStatus() }
         let write = controller.taskReporter.add(TaskRun(job: job, incarnation: key.incarnation, started: moment))
         runner.watch(key, allocation: allocation, cpuLimit: plan.cpuLimit, memoryLimit: plan.memoryLimit)
-        for hook in controller.hooks { await hook.running(key, of: record, since: moment, in: runner.hookContext) }
+        for hook in controller.hooks(for: record) {
+            await hook.running(key, of: record, since: moment, in: runner.context)
+        }
         await controller.waitUntilApplied(write)
     }
 

@@ -46,14 +46,14 @@ extension ContainerBasedDriver {
         // A separate task, so that a stop can cancel a start that waits for its image.
         let startTask = Task(name: "container.start") { [initialPlan = plan] in
             var plan = initialPlan
-            if plan.network != nil, host.network == nil { throw UnsupportedHostFeature.network }
+            if plan.network != nil, host.abilities.network == nil { throw UnsupportedHostFeature.network }
             if let deniedAccess = settings.hostAccess.denial(of: plan.specification) {
                 throw RPCFailure(.forbidden, "node \(node) does not allow \(deniedAccess)")
             }
             try await runner.checkMounts(of: record)
-            for hook in controller.hooks {
+            for hook in controller.hooks(for: record) {
                 try Task.checkCancellation()
-                try await hook.prestart(&plan, of: record, in: runner.hookContext)
+                try await hook.prestart(&plan, of: record, in: runner.context)
             }
             try await runner.awaitFirewall(for: record.id)
             if record.sharesMemory { plan.memoryShare = controller.memoryShare }

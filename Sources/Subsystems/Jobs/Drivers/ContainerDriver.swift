@@ -33,8 +33,8 @@ import Waiting
             runner.watch(plan.key, allocation: plan.allocation, cpuLimit: cpuLimit, memoryLimit: memoryLimit)
             let moment = now()
             // The hooks run before the report, which may wait long for a leader.
-            for hook in controller.hooks {
-                await hook.running(plan.key, of: record, since: moment, in: runner.hookContext)
+            for hook in controller.hooks(for: record) {
+                await hook.running(plan.key, of: record, since: moment, in: runner.context)
             }
             return await report([.job(.started(job: job, incarnation: plan.key.incarnation, time: moment))])
         }

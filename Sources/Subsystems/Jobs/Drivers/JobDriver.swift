@@ -15,8 +15,7 @@ extension JobRunner {
     func driver(for record: JobRecord) -> any JobDriver {
         switch record.specification.execution {
         case .mirrored: return MirrorDriver(runner: self)
-        case .warmCall: return WarmCallDriver(runner: self)
-        case .remoteCall: return RemoteCallDriver(runner: self)
+        case .warmCall, .remoteCall: return FeatureDriverAdapter(runner: self)
         case .container:
             guard let block = record.lease ?? record.heldBlock else { return ContainerDriver(runner: self) }
             return BlockTaskDriver(runner: self, block: block.first)

@@ -15,7 +15,7 @@ import Waiting
 
     func start(_ record: JobRecord, _ key: ContainerKey) {
         runner.runOperation(.mirror) { [self] in
-            guard let mirroring = host.mirroring else {
+            guard let mirroring = host.abilities.mirroring else {
                 let exit = ContainerExit.notStarted(reason: "node \(node) has no batch system")
                 return await finish(key, MirrorCore.Journal(end: .init(exit: exit, time: now())))
             }
@@ -63,7 +63,7 @@ import Waiting
                 throw MirrorScript.Problem(description: "node \(node) needs `batch.mirror`, and in a cluster an owner")
             }
             var plan = await runner.plan(record, key)
-            for hook in controller.hooks { try await hook.prestart(&plan, of: record, in: runner.hookContext) }
+            for hook in controller.hooks(for: record) { try await hook.prestart(&plan, of: record, in: runner.context) }
             try await tryOnThread { [plan] in try folder.prepare(plan) }
         }
         await runner.onAbort { _ in prepareTask.cancel() }
@@ -80,7 +80,7 @@ import Waiting
     }
 
     private func reportProgress(_ progress: MirrorCore.Progress, of key: ContainerKey) async {
-        guard fence.mayRun, let record = await controller.mirroredJob(key) else { return }
+        guard fence.mayRun, let record = await controller.currentRecord(of: key) else { return }
         let commands = changes(progress, to: record, at: now())
         if !commands.isEmpty { await report(commands) }
     }
@@ -110,14 +110,14 @@ import Waiting
     private func finish(_ key: ContainerKey, _ journal: MirrorCore.Journal) async {
         // Wait for a lease: storing output needs the job's secrets, and proof that the job is still on this node.
         while !fence.mayRun { try? await Task.sleep(for: .milliseconds(200)) }
-        if let end = journal.end, let record = await controller.mirroredJob(key) {
+        if let end = journal.end, let record = await controller.currentRecord(of: key) {
             let time = min(max(end.time, record.stateSince), now())
             var commands = journal.progress.map { changes($0, to: record, at: time) } ?? []
             if journal.progress?.started != nil {
                 // Pass a lost job as failed, since hooks expect a lost job to continue elsewhere and store no output.
                 let exit = end.exit == .lost ? .exited(code: 1) : end.exit
-                for hook in controller.hooks {
-                    commands += await hook.exited(key, with: exit, lastSample: nil, in: runner.hookContext)
+                for hook in controller.hooks(for: record) {
+                    commands += await hook.exited(key, with: exit, lastSample: nil, in: runner.context)
                 }
             }
             commands.append(
@@ -126,36 +126,40 @@ import Waiting
             // No outcome means that the agent is stopping. Keep the folder, which the agent needs after its restart.
             guard await !report(commands).isEmpty else { return }
             // Wait until the local state shows the end. Otherwise the missing folder would cause a new submission.
-            while await controller.mirroredJob(key) != nil { try? await Task.sleep(for: .milliseconds(200)) }
+            while await controller.currentRecord(of: key) != nil { try? await Task.sleep(for: .milliseconds(200)) }
         }
         await runner.cleanUp(key)
-        await (host as? SystemContainerHost)?.removeMirrored(key)
+        await controller.removeMirrorFolders(of: key)
     }
 }
 
 extension NodeController {
-    /// The record of an externally managed job, while this incarnation of it is on this node.
-    func mirroredJob(_ key: ContainerKey) async -> JobRecord? {
-        guard let record = await newestState.job(key.job), record.incarnation == key.incarnation, record.node == node,
-            record.state.mayHaveContainer
-        else { return nil }
-        return record
+    /// Deletes the folders of an ended job that ran in an external batch system, but not its logs.
+    fileprivate func removeMirrorFolders(of key: ContainerKey) async {
+        let folders = [
+            host.abilities.files?.nodeFiles.outputFolder(of: key), host.abilities.mirroring?.folder(of: key).path,
+        ]
+        do { try await tryOnThread { for case let folder? in folders { try FileSystem.removeAll(folder) } } } catch {
+            // The next start of the agent tries again.
+            logger.warning("mirror.remove.failed", metadata: ["job": "\(key)", "error": "\(error)"])
+        }
     }
 
     fileprivate func intent(for key: ContainerKey) async -> MirrorCore.Intent {
         // Read the lease first, so that the state is at least as new as the lease.
         let hasLease = fence.mayRun
-        let record = await mirroredJob(key)
+        let record = await currentRecord(of: key)
         if record?.state == .stopping { return .cancel }
         return !hasLease ? .unknown : record == nil ? .cancel : .run
     }
 
     /// Cancels the external batch jobs whose Godwit jobs ended while this agent was down, and deletes their folders.
     func cancelOrphanedMirrors() async {
-        guard let mirroring = host.mirroring else { return }
+        guard let mirroring = host.abilities.mirroring else { return }
         let keys = await onThread { mirroring.keys() }
         do { try await waitUntil(every: .milliseconds(200)) { keys.isEmpty || fence.mayRun } } catch { return }
-        for key in keys where await mirroredJob(key) == nil && !mirroring.polledKeys.withLock({ $0.contains(key) }) {
+        for key in keys
+        where await currentRecord(of: key) == nil && !mirroring.polledKeys.withLock({ $0.contains(key) }) {
             logger.warning("mirror.stray", metadata: ["job": "\(key)"])
             Task(name: "mirror.stray") {
                 let journal = await onThread { try? mirroring.folder(of: key).journal() }
@@ -165,7 +169,7 @@ extension NodeController {
                     logger.warning("mirror.failed", metadata: ["job": "\(key)", "error": "\($0)"])
                 }
                 _ = await shell.run(from: journal ?? MirrorCore.Journal(attempts: 1))
-                await (host as? SystemContainerHost)?.removeMirrored(key)
+                await removeMirrorFolders(of: key)
             }
         }
     }

@@ -25,7 +25,7 @@ import Transport
     let key: ContainerKey
     let host: any ExtraContainerHost
     let decrypt: @Sendable (JobRecord) async throws -> JobSpecification
-    let context: HookContext
+    let context: RunContext
 
     /// Returns once the program runs, or the main container has ended.
     func run(_ containers: [ExtraContainer]) async {

@@ -11,9 +11,10 @@ struct ExtraContainersHook: JobHook {
     let host: (any ExtraContainerHost)?
     let decrypt: @Sendable (JobRecord) async throws -> JobSpecification
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func applies(to record: JobRecord) -> Bool { record.specification.hasExtraContainers }
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         let job = record.specification
-        guard job.hasExtraContainers else { return }
         guard let host else {
             throw RPCFailure(.conflict, "this node's container runtime cannot run `init` and `sidecars`")
         }
@@ -50,8 +51,8 @@ struct ExtraContainersHook: JobHook {
             + "disposable, for \(folders.prefix(8).map { $0.prefix(200) }.joined(separator: ", "))."
     }
 
-    func update(_ record: JobRecord, in context: HookContext) {
-        guard record.specification.hasExtraContainers, let host, let status = context.container,
+    func update(_ record: JobRecord, in context: RunContext) {
+        guard let host, let status = context.container,
             !status.isRunningExtras, context.isUndisturbed(status.key, record)
         else { return }
         context.container?.isRunningExtras = true
@@ -63,7 +64,7 @@ struct ExtraContainersHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         // The exit is reported only afterwards, so a sidecar never writes a volume beside the job's successor.
         guard let job = await context.newestState.job(key.job)?.specification, job.hasExtraContainers else { return [] }
@@ -93,7 +94,7 @@ extension ContainerPlan {
     }
 }
 
-extension HookContext {
+extension RunContext {
     /// Whether the container is the job's present one, and is neither frozen nor being stopped.
     func isUndisturbed(_ key: ContainerKey, _ record: JobRecord) -> Bool {
         guard let container, container.key == key, container.exit == nil, !hasOperation else { return false }

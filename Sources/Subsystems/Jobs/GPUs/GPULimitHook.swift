@@ -6,7 +6,9 @@ import ResourceSamples
 struct GPULimitHook: JobHook {
     let host: (any GPUHost)?
 
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+    func applies(to record: JobRecord) -> Bool { record.specification.resources.gpuShare != nil }
+
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: RunContext) async {
         guard let share = record.specification.resources.gpuShare, let host,
             let device = context.allocatedGPUs.first, device.record.enforcement == .driver
         else { return }

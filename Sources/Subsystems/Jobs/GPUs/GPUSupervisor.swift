@@ -18,7 +18,7 @@ struct GPUSupervisor: Service {
     let register: @Sendable () async -> Void
 
     func run() async throws {
-        guard let monitor = (controller.host as? any GPUHost)?.gpus, !monitor.devices.isEmpty || monitor.hasDriverFailed
+        guard let monitor = controller.host.abilities.gpus?.gpus, !monitor.devices.isEmpty || monitor.hasDriverFailed
         else {
             try? await gracefulShutdown()
             return

@@ -19,7 +19,7 @@ struct GPUStatus {
 }
 
 extension JobRunner {
-    private var gpuHost: (any GPUHost)? { host as? any GPUHost }
+    private var gpuHost: (any GPUHost)? { host.abilities.gpus }
 
     var allocatedGPUs: [GPUMonitor.Device] {
         guard let indexes = claim?.devices, !indexes.isEmpty else { return [] }

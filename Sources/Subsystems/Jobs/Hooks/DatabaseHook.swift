@@ -11,8 +11,8 @@ struct DatabaseHook: JobHook {
 
     let host: any ContainerHost
 
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
-        guard key.incarnation.rawValue > 1, let checkpoints = host.checkpoints else { return }
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: RunContext) async {
+        guard key.incarnation.rawValue > 1, let checkpoints = host.abilities.checkpoints else { return }
         Task(name: "job.databases") {
             await checkpoints.watchMovedDatabases(of: key) { paths in
                 await context.reportDoubt(Doubt(.locks, Self.message, paths: paths))
@@ -24,9 +24,11 @@ struct DatabaseHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
-        guard key.incarnation.rawValue > 1, host.checkpoints?.hasOpenedMovedDatabase(key) == true else { return [] }
+        guard key.incarnation.rawValue > 1, host.abilities.checkpoints?.hasOpenedMovedDatabase(key) == true else {
+            return []
+        }
         await context.reportDoubt(Doubt(.locks, Self.message))
         return []
     }

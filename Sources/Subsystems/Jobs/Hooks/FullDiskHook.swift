@@ -17,7 +17,7 @@ struct FullDiskHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         guard exit.isSuccess, let stateFolder, await onThread({ ContainerRuntime.isDiskExhausted(at: stateFolder) }),
             let record = await context.newestState.job(key.job), record.incarnation == key.incarnation,

@@ -10,7 +10,9 @@ import Transport
 struct GangHook: JobHook {
     let gangSecret: @Sendable (JobRecord) async throws -> [UInt8]
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func applies(to record: JobRecord) -> Bool { record.member != nil }
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         guard let member = record.member else { return }
         let secret = try await gangSecret(record)
         if !member.isReady { try await reportReady(record, in: context) }
@@ -41,7 +43,7 @@ struct GangHook: JobHook {
         }
     }
 
-    private func reportReady(_ record: JobRecord, in context: HookContext) async throws {
+    private func reportReady(_ record: JobRecord, in context: RunContext) async throws {
         var listener: MemberListener?
         if record.address == nil {
             let address =
@@ -60,7 +62,7 @@ struct GangHook: JobHook {
     /// Waits until all members are ready.
     ///
     /// There is no timeout here, because the leader stops the member at the start timeout.
-    private func waitForRelease(_ record: JobRecord, in context: HookContext) async throws -> ClusterState {
+    private func waitForRelease(_ record: JobRecord, in context: RunContext) async throws -> ClusterState {
         let (changes, signal) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
         context.onRecordChange { _ in signal.yield() }
         signal.yield()
@@ -115,7 +117,7 @@ extension ClusterState {
 
 extension [JobSpecification.EnvironmentVariable] {
     /// Adds the variables that the job does not set itself.
-    mutating func add(defaults: [String: String]) {
+    package mutating func add(defaults: [String: String]) {
         let definedNames = Set(map(\.name))
         for (name, value) in defaults.sorted(by: <) where !definedNames.contains(name) {
             append(Element(name: name, value: value))

@@ -11,7 +11,9 @@ struct HealthHook: JobHook {
     /// The wait for further ports is bounded, because files often publish one that stays closed, such as a debugger's.
     private static let routePortWait = Duration.seconds(30)
 
-    func update(_ record: JobRecord, in context: HookContext) {
+    func applies(to record: JobRecord) -> Bool { record.instance != nil }
+
+    func update(_ record: JobRecord, in context: RunContext) {
         guard let instance = record.instance, let settings = record.specification.service,
             let key = context.container?.key
         else { return }
@@ -50,7 +52,7 @@ struct HealthHook: JobHook {
         isFromImage: Bool,
         port: Int?,
         of key: ContainerKey,
-        in context: HookContext
+        in context: RunContext
     ) async {
         var progress = initialProgress
         var lastReport: (reason: String, at: ContinuousClock.Instant)?
@@ -90,7 +92,7 @@ struct HealthHook: JobHook {
     }
 
     /// Waits until a new instance accepts connections on its routes' further ports; false if there are none.
-    private func awaitRoutePorts(of record: JobRecord, _ key: ContainerKey, _ context: HookContext) async -> Bool {
+    private func awaitRoutePorts(of record: JobRecord, _ key: ContainerKey, _ context: RunContext) async -> Bool {
         guard let settings = record.specification.service, record.instance?.readySince == nil else { return false }
         let ports = Set(settings.routes.compactMap(\.options.port)).filter { $0 != settings.port }
         let end = ContinuousClock.now + Self.routePortWait
@@ -113,7 +115,7 @@ struct HealthHook: JobHook {
         _ command: [String],
         idleTime: Duration,
         of key: ContainerKey,
-        in context: HookContext
+        in context: RunContext
     ) async {
         var check = HealthCheck(.command(command))
         check.timeout = .seconds(30)
@@ -130,7 +132,7 @@ struct HealthHook: JobHook {
         port: Int?,
         explains: Bool = false,
         _ key: ContainerKey,
-        _ context: HookContext
+        _ context: RunContext
     ) async -> (failure: String?, record: JobRecord)? {
         guard let before = await context.newestState.job(key.job), context.mayCheck(key, before) else { return nil }
         var failure: String?
@@ -143,7 +145,7 @@ struct HealthHook: JobHook {
         return (failure, record)
     }
 
-    private func report(_ health: ServiceCommand.Health, _ key: ContainerKey, _ context: HookContext) async {
+    private func report(_ health: ServiceCommand.Health, _ key: ContainerKey, _ context: RunContext) async {
         context.logger.info("instance.health", metadata: ["container": "\(key)", "health": "\(health)"])
         await context.report([
             .service(.reportHealth(job: key.job, incarnation: key.incarnation, health: health, time: context.now()))
@@ -157,7 +159,7 @@ extension JobEvent {
     }
 }
 
-extension HookContext {
+extension RunContext {
     /// Whether the container runs undisturbed, so that a failed check is its own fault.
     ///
     /// An instance that is being stopped or suspended (retiring) is not checked, since the process of a running check

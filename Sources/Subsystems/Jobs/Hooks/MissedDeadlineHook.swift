@@ -6,7 +6,7 @@ struct MissedDeadlineHook: JobHook {
     /// Returns a sentence about the CPU time that other programs took from the job, or an empty string.
     let describeExternalLoad: @NodeActor (JobID) -> String
 
-    func cleanup(_ key: ContainerKey, in context: HookContext) async {
+    func cleanup(_ key: ContainerKey, in context: RunContext) async {
         guard let record = await context.newestState.job(key.job), record.state == .completed,
             let ended = record.ended, let deadline = record.deadline, ended > deadline,
             !record.specification.hasFixedCPUs,

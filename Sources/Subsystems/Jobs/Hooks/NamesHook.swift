@@ -3,7 +3,7 @@ import JobModel
 
 /// Gives a container the names of its queue and its user, and on the host network the name of its node.
 struct NamesHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         let job = record.specification
         guard job.hasContainer else { return }
         if let queue = job.scheduling.queue {

@@ -8,7 +8,7 @@ struct OOMKillHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         let record = await context.newestState.job(key.job)
         // A migration or a stopping checkpoint ends the container with SIGKILL, and its exit is not the job's.
@@ -23,7 +23,7 @@ struct OOMKillHook: JobHook {
     }
 }
 
-extension HookContext {
+extension RunContext {
     /// A warning about the OOM kills that were not reported yet.
     func memoryWarning(_ record: JobRecord?, _ sample: CgroupSample) -> Decision? {
         guard let record, let reported = container?.reportedOOMKills, sample.memoryKills > reported else {

@@ -8,7 +8,7 @@ import class Containers.WritePermit
 struct OutputHook: JobHook {
     let host: any ContainerHost
 
-    func update(_ record: JobRecord, in context: HookContext) {
+    func update(_ record: JobRecord, in context: RunContext) {
         if case .cancel = record.request { context.container?.abandonOutput?() }
     }
 
@@ -16,7 +16,7 @@ struct OutputHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         let ended = context.now()
         guard let record = await record(of: key, in: context) else { return [] }
@@ -41,7 +41,7 @@ struct OutputHook: JobHook {
     }
 
     /// The job's record, unless the job has gone on without this container.
-    private func record(of key: ContainerKey, in context: HookContext) async -> JobRecord? {
+    private func record(of key: ContainerKey, in context: RunContext) async -> JobRecord? {
         guard let record = await context.newestState.job(key.job), !record.role.returnsResult else { return nil }
         if record.state.isFinal { return record.incarnation == key.incarnation ? record : nil }
         let isCurrent = record.incarnation == key.incarnation && record.node == context.node
@@ -53,7 +53,7 @@ struct OutputHook: JobHook {
         of key: ContainerKey,
         of record: JobRecord,
         after exit: ContainerExit,
-        in context: HookContext
+        in context: RunContext
     ) async {
         guard let number = record.member?.number, number > 0, record.isFinalExit(with: exit),
             record.succeeds(with: exit),
@@ -70,7 +70,7 @@ struct OutputHook: JobHook {
         of record: JobRecord,
         after exit: ContainerExit,
         at time: Timestamp,
-        in context: HookContext
+        in context: RunContext
     ) async -> OutputReport? {
         guard record.specification.files.hasOutput, record.isFinalExit(with: exit) else { return nil }
         let hasFinished = record.hasFinishedWork(with: exit, at: time)
@@ -86,7 +86,7 @@ struct OutputHook: JobHook {
             }
         }
         // A job that was cancelled before its end still gets its output.
-        if record.state != .stopping { context.container?.abandonOutput = { storeTask.cancel() } }
+        if record.state != .stopping { context.onAbandonedOutput { storeTask.cancel() } }
         return await withTaskCancellationHandler(
             operation: { await storeTask.value },
             onCancel: { storeTask.cancel() }

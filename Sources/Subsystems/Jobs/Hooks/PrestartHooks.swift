@@ -7,7 +7,7 @@ import Replication
 struct EnvironmentHook: JobHook {
     let decrypt: @Sendable (JobRecord) async throws -> JobSpecification
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         let specification = try await decrypt(record)
         var environment = specification.environment
         if let step = specification.steps?.dropFirst(record.stepIndex).first {
@@ -27,7 +27,7 @@ struct EnvironmentHook: JobHook {
 
 /// Sets `GODWIT_AGENT` for a job that has an API token.
 struct AgentAddressHook: JobHook {
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         guard record.token != nil else { return }
         let state = await context.newestState
         let name = "GODWIT_AGENT"
@@ -44,7 +44,7 @@ struct AgentAddressHook: JobHook {
 struct ImageHook: JobHook {
     let host: any ContainerHost
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         guard record.specification.execution.hasImage else { return }
         plan.array = record.arrayID
         plan.image = try await host.image(for: plan)
@@ -55,10 +55,14 @@ struct ImageHook: JobHook {
 struct FilesHook: JobHook {
     let host: any ContainerHost
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         guard plan.specification.hasFiles || plan.specification.usesDatasets else { return }
         let supplies = try await host.fetchInputs(for: plan)
         plan.files = supplies.files
         plan.specification.environment = supplies.environment
+    }
+
+    func cleanup(_ key: ContainerKey, in context: RunContext) async {
+        await host.abilities.files?.nodeFiles.discardInputs(of: key.job)
     }
 }

@@ -9,17 +9,17 @@ import Logging
 struct TimeLimitHook: JobHook {
     let host: any ContainerHost
 
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: RunContext) async {
         guard let start, record.specification.scheduling.timeLimit != nil,
             let record = await context.newestState.job(key.job)
         else { return }
         setAlarm(record, started: start, in: context)
     }
 
-    func update(_ record: JobRecord, in context: HookContext) { setAlarm(record, in: context) }
+    func update(_ record: JobRecord, in context: RunContext) { setAlarm(record, in: context) }
 
     /// Sets the alarm from the job's record; `started` is a start time that the record does not have yet.
-    private func setAlarm(_ record: JobRecord, started: Timestamp? = nil, in context: HookContext) {
+    private func setAlarm(_ record: JobRecord, started: Timestamp? = nil, in context: RunContext) {
         guard let status = context.container, status.key.incarnation == record.lease?.incarnation ?? record.incarnation,
             let began = started ?? record.incarnationStarted
         else { return }
@@ -40,7 +40,7 @@ struct TimeLimitHook: JobHook {
     }
 
     /// Passes the container's alarm to its shim if it has changed.
-    func sendAlarm(in context: HookContext) {
+    func sendAlarm(in context: RunContext) {
         guard let status = context.container, status.exit == nil, case let alarm = status.limitCheckpoint.alarm,
             status.alarm != alarm || status.isAlarmUnknown
         else { return }

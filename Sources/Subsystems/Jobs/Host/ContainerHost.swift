@@ -4,6 +4,7 @@ package import ResourceSamples
 
 package import struct Containers.ContainerAlarm
 package import struct Containers.ContainerFile
+package import struct Containers.ContainerID
 package import struct Containers.ContainerIsolation
 package import struct Containers.ContainerMember
 package import struct Containers.PreparedImage
@@ -21,6 +22,9 @@ package struct ContainerKey: Hashable, Comparable, Sendable, CustomStringConvert
         self.job = job
         self.incarnation = incarnation
     }
+
+    /// The ID of the container that is made for this key; a task in a reused container runs in another.
+    package var containerID: ContainerID { ContainerID(job: job, incarnation: incarnation) }
 
     package static func < (left: Self, right: Self) -> Bool {
         (left.job, left.incarnation) < (right.job, right.incarnation)
@@ -54,15 +58,15 @@ package struct ContainerPlan: Sendable {
     /// The job's Unix user and the node paths that it may use; nil if the job is not bound to a Unix user.
     var securityContext: SecurityContext?
     /// The settings of an isolated container; nil for a job that shares the node's user IDs.
-    var isolation: ContainerIsolation?
+    package var isolation: ContainerIsolation?
     /// The user whose jobs and services the container resolves by their short DNS names.
     var nameOwner: UserID?
     /// The array that the job is a task of.
     var array: JobID?
     /// The unpacked image; if nil, the host prepares it.
-    var image: PreparedImage?
+    package var image: PreparedImage?
     /// Input files and secrets that are put into the container.
-    var files: [ContainerFile] = []
+    package var files: [ContainerFile] = []
     /// Whether stdout and stderr are stored with the job's `output`.
     var storesStreams = false
     /// The number of iterations whose output precedes this container's.
@@ -83,8 +87,8 @@ package struct ContainerPlan: Sendable {
     var extraContainer: ExtraContainer?
     /// Whether the job has several containers, and all run as its Unix user because one sees the node's files.
     var sharesUnixUser = false
-    /// The source, bases and cache of a build.
-    var buildMounts: [SuppliedMount] = []
+    /// Folders of the node that a hook mounts into the container.
+    package var suppliedMounts: [SuppliedMount] = []
 
     init(
         key: ContainerKey,
@@ -188,14 +192,8 @@ package struct FoundContainer: Sendable, Equatable {
 /// `SystemContainerHost` is the real implementation, and tests use `SimulatedContainerHost`. Calls for different
 /// containers may run concurrently. An error says in one line what failed, why, and what to do.
 package protocol ContainerHost: Sendable {
-    /// The interface for checkpoints and restores; nil if the host does not support them.
-    var checkpoints: (any CheckpointHost)? { get }
-    /// The interface for live migration; nil if the host does not support it.
-    var migration: (any MigrationHost)? { get }
-    /// The interface for giving containers their own IP address; nil if the host does not support that.
-    var network: (any NetworkHost)? { get }
-    /// Runs jobs in a batch system; nil if the host has no batch system.
-    var mirroring: Mirroring? { get }
+    /// What this host can do beyond running containers.
+    var abilities: HostAbilities { get }
 
     /// Removes partly created containers, and lists all other containers left by earlier runs of the agent.
     func adopt() async throws -> [FoundContainer]
@@ -270,16 +268,7 @@ package protocol ContainerHost: Sendable {
     func thawAfterLease(_ key: ContainerKey) throws
 }
 
-// By default, a host supports each feature whose protocol it conforms to.
 extension ContainerHost {
-    /// The host itself, if it conforms.
-    package var checkpoints: (any CheckpointHost)? { self as? any CheckpointHost }
-    /// The host itself, if it conforms.
-    package var migration: (any MigrationHost)? { self as? any MigrationHost }
-    /// The host itself, if it conforms.
-    package var network: (any NetworkHost)? { self as? any NetworkHost }
-    /// A host has no batch system by default.
-    package var mirroring: Mirroring? { nil }
     /// Finds nothing, for a host whose containers have no files.
     package func firstWrittenFile(of key: ContainerKey, for job: JobRecord, at paths: [String]) async -> String? { nil }
     /// Keeps nothing, for a host whose containers have no files.

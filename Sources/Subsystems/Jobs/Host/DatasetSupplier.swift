@@ -1,6 +1,5 @@
 package import JobModel
 package import Containers
-package import DatasetFiles
 
 /// Provides the datasets of jobs, and stores their output as new versions; `Datasets` implements it.
 package protocol DatasetSupplier: Sendable {
@@ -10,10 +9,6 @@ package protocol DatasetSupplier: Sendable {
     func datasetMounts(of job: JobID) async throws -> [SuppliedMount]
     /// Downloads the dataset with the job's image if necessary, and returns its folder.
     func imageLayout(of job: JobID) async throws -> String
-    /// The files of a build's dataset, which this node has already downloaded.
-    func buildSource(of job: JobID) async throws -> (manifest: Manifest, folder: String)
-    /// The folder of the newest image in a build's personal output dataset; nil if this node does not have it.
-    func lastImage(of job: JobID) async throws -> String?
     /// Stores a local folder as a version of the job's `output.dataset`; may be repeated.
     ///
     /// Only a complete version becomes the newest.

@@ -29,8 +29,3 @@ package protocol FileRollbackHost: Sendable {
     /// Deletes the journals of ended jobs, and expired copies of files that a rollback set aside.
     func sweepJournals(at now: Timestamp, hasEnded: @escaping @Sendable (JobID) async -> Bool)
 }
-
-extension ContainerHost {
-    /// This host's file rollback interface; nil if it does not support rollback.
-    package var fileRollback: (any FileRollbackHost)? { self as? any FileRollbackHost }
-}

@@ -21,7 +21,3 @@ struct GPUsUnavailable: Error, CustomStringConvertible {
     /// Whether the cause is that the container is frozen, as it is while the node has no lease.
     var isFrozen = false
 }
-
-extension ContainerHost {
-    var gpuCheckpoints: (any GPUCheckpointHost)? { self as? any GPUCheckpointHost }
-}

@@ -6,19 +6,8 @@ package import Containers
 package protocol JobSupplier: Sendable {
     /// The credentials and rules for fetching the job's image.
     func imageAccess(of job: JobID) async -> ImageAccess
-    /// The credentials and rules for fetching a base image of a build.
-    func imageAccess(of job: JobID, forBase reference: String) async -> ImageAccess
     /// The credentials and rules for fetching the image of an init container or a sidecar.
     func imageAccess(of job: JobID, forExtra image: JobSpecification.ImageSource) async -> ImageAccess
-    /// Writes the files of a source to an empty folder, with the rights of the job's owner.
-    func fetchCommit(
-        of source: GitSource,
-        login: String?,
-        into folder: String,
-        for job: JobID
-    ) async throws -> GitCheckout
-    /// What `git describe` says about a source, whose history is downloaded to `scratch`; nil if it has no tag.
-    func gitVersion(of source: GitSource, login: String?, in scratch: String, for job: JobID) async throws -> String?
     /// The input files of a new container, and `environment` with the container's secrets added.
     ///
     /// `container` names an init container or a sidecar; nil is the main container.
@@ -40,10 +29,6 @@ package protocol JobSupplier: Sendable {
         as run: ResultRun,
         for job: JobID
     ) async throws -> StagingReport
-    /// Stores the content of a folder as the result of a call, or keeps it for the caller, and returns warnings.
-    func storeResult(_ folder: String, of call: JobID) async throws -> [String]
-    /// Posts a call's inputs to its function's service, stores the responses as its result, and returns warnings.
-    func callService(for call: JobID) async throws -> [String]
     /// Throws if the job's owner would exceed their disk quota on this node, counting `folder` too.
     func requireSpace(for job: JobID, keeping folder: String?) async throws
     /// Finds out whether a user's new jobs must wait for disk space, after more of their work has been kept.

@@ -9,7 +9,7 @@ extension JobRunner {
     func updateMemoryHoldExpiry(_ record: JobRecord, in state: ClusterState) {
         let expires = state.shares.effectiveSettings(of: record.shareAccount).quota.memory == nil
         guard let status = container, status.exit == nil, status.memoryHoldExpires != expires,
-            let host = host as? any MemoryGrowthHost
+            let host = host.abilities.memoryGrowth
         else { return }
         do {
             try host.setMemoryHoldExpires(expires, of: status.key)
@@ -24,7 +24,7 @@ extension JobRunner {
     /// Without a leader the hold is not renewed, so a container without a memory quota soon continues to run.
     func reportMemoryShortage(_ record: JobRecord) {
         guard let status = container, status.exit == nil, status.key.incarnation == record.incarnation,
-            let host = host as? any MemoryGrowthHost, let used = host.excessiveMemoryUse(of: status.key),
+            let host = host.abilities.memoryGrowth, let used = host.excessiveMemoryUse(of: status.key),
             let limit = record.memoryLimit(of: status.key.incarnation)
         else { return }
         // An operation, such as storing a checkpoint, may have kept a new limit from being written.

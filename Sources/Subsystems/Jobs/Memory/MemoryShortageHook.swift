@@ -13,7 +13,7 @@ struct MemoryShortageHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         guard lastSample?.isMachineOutOfMemory == true, let used = host?.excessiveMemoryUse(of: key) else { return [] }
         return [

@@ -15,8 +15,8 @@ import Telemetry
     func prepare(_ record: JobRecord, _ migration: Migration) {
         let job = record.id
         let number = migration.number
-        guard let host = host.migration, record.address == nil || host.network != nil else {
-            let missing: UnsupportedHostFeature = self.host.migration == nil ? .migration : .network
+        guard let host = host.abilities.migration, record.address == nil || host.abilities.network != nil else {
+            let missing: UnsupportedHostFeature = self.host.abilities.migration == nil ? .migration : .network
             return runner.runOperation(.migrate) { [self] in await decline(number, "\(missing)") }
         }
         if runner.claim == nil,
@@ -102,7 +102,7 @@ import Telemetry
         let job = record.id
         let number = migration.number
         // A host that cannot migrate has already declined.
-        guard let host = host.migration else { return }
+        guard let host = host.abilities.migration else { return }
         let key = ContainerKey(job: job, incarnation: migration.next ?? record.nextIncarnation)
         runner.runOperation(.migrate) { [self] in
             var plan = await runner.plan(record, key)
@@ -151,7 +151,9 @@ import Telemetry
                 logger.warning("migration.failed", metadata: ["container": "\(key)", "reason": "\(reason)"])
             } else {
                 logger.info("migration.arrived", metadata: ["container": "\(key)", "from": "\(migration.source)"])
-                for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: runner.hookContext) }
+                for hook in controller.hooks(for: record) {
+                    await hook.running(key, of: record, since: nil, in: runner.context)
+                }
                 await controller.allocateCPUs()
             }
         }

@@ -124,7 +124,7 @@ actor MigrationDestinationShell {
             begin(.connecting, then: .packetsFetched) { [self] in
                 let request = MigrationRequest(job: plan.key.job, number: number)
                 try await link.fetchFrames(request, from: source) { [host, logger, key = plan.key] held in
-                    try await host.network?.inject(held, into: key)
+                    try await host.abilities.network?.inject(held, into: key)
                     logger.info(
                         "migration.frames",
                         metadata: [
@@ -135,8 +135,8 @@ actor MigrationDestinationShell {
             }
         case .connect:
             begin(.connecting, then: .connected) { [self] in
-                try await host.network?.announce(plan.key)
-                try await host.network?.unlockNetwork(plan.key)
+                try await host.abilities.network?.announce(plan.key)
+                try await host.abilities.network?.unlockNetwork(plan.key)
             }
         case .restoreQuota:
             do { try host.setCPULimit(plan.cpuLimit, of: plan.key) } catch {
@@ -160,14 +160,14 @@ actor MigrationDestinationShell {
             currentTask?.cancel()
             begin(.cleaningUp, then: .cleanedUp) { [self] in
                 // After a failed restore there may be no container to disconnect.
-                try? await host.network?.dropOutgoingFrames(plan.key)
+                try? await host.abilities.network?.dropOutgoingFrames(plan.key)
                 try await host.remove(plan.key)
                 await removeFiles()
             }
         case .stop:
             begin(.stopping, then: .stopped) { [self] in
                 await bestEffort("disconnect a container", of: plan.key) {
-                    try await host.network?.dropOutgoingFrames(plan.key)
+                    try await host.abilities.network?.dropOutgoingFrames(plan.key)
                 }
                 try await host.stop(plan.key, grace: .zero)
             }

@@ -190,14 +190,14 @@ actor MigrationSourceShell {
         case .offerNetwork:
             if let destination = subject.destination {
                 endpoint.frames.offer(endpointKey, to: destination) { [host] in
-                    try await host.network?.handOverNetwork(key) ?? BufferedFrames()
+                    try await host.abilities.network?.handOverNetwork(key) ?? BufferedFrames()
                 }
             }
         case .leaveNetwork: endpoint.frames.releaseAddress(endpointKey)
         case .takeNetworkBack:
             do {
-                try await host.network?.announce(key)
-                try await host.network?.inject(handedOverFrames, into: key)
+                try await host.abilities.network?.announce(key)
+                try await host.abilities.network?.inject(handedOverFrames, into: key)
             } catch { warn("migration.network.failed", error) }
         case .handOver(let downtime):
             let handover = Migration.Handover(
@@ -209,7 +209,7 @@ actor MigrationSourceShell {
             )
             propose("it was refused") { [host] in
                 // The restored container can send before the destination fetches the frames.
-                await host.network?.forgetTranslations(key)
+                await host.abilities.network?.forgetTranslations(key)
                 return await $0.handOver(handover)
             }
         case .resolveOwner: propose("the agent was restarted") { await $0.resolveOwner() }

@@ -12,7 +12,7 @@ import Transport
     let runner: JobRunner
 
     func handOver(_ record: JobRecord, _ key: ContainerKey, _ migration: Migration) {
-        guard let host = host.migration else {
+        guard let host = host.abilities.migration else {
             let abort = MigrationCommand.abortMigration(
                 job: job,
                 number: migration.number,
@@ -43,7 +43,7 @@ import Transport
     /// Continues the migration of a frozen container that a previous agent may have handed over.
     func resumeInterrupted(_ key: ContainerKey, migration number: UInt64, _ record: JobRecord?) {
         // Only a host that supports migration can have handed a container over.
-        guard let host = host.migration else { return }
+        guard let host = host.abilities.migration else { return }
         runner.container?.isFrozen = true
         let request = MigrationSourceRequest(
             job: key.job,
@@ -218,7 +218,7 @@ import Transport
     func dropUnneededDump(_ record: JobRecord?) {
         guard let key = runner.keptDump, record?.migration?.incarnation != key.incarnation else { return }
         runner.keptDump = nil
-        guard let host = host.migration, let folders = host.retainedFolders(key) else { return }
+        guard let host = host.abilities.migration, let folders = host.retainedFolders(key) else { return }
         Task(name: "migration.dump.remove") { await host.removeFolders(folders) }
     }
 }

@@ -1,14 +1,18 @@
-import Containers
+package import ClusterState
+package import Containers
 import FoundationEssentials
 import Glibc
 import JobModel
 import LinuxSystem
 
-/// The files of one run of a mirrored (external batch) job, on the file system that the compute nodes share.
+/// The files of one run of a job outside this node, in a folder that the system which runs it also uses.
 ///
 /// Any method may block for a long time, so call it on a dedicated thread.
-struct MirrorFolder: Sendable {
-    let path: String
+package struct MirrorFolder: Sendable {
+    /// The folder's absolute path.
+    package let path: String
+
+    package init(path: String) { self.path = path }
 
     /// The script's working directory.
     var workingDirectory: String { "\(path)/work" }
@@ -57,7 +61,7 @@ struct MirrorFolder: Sendable {
     // MARK: Input
 
     /// Recreates the folder, with a job's input files.
-    func stage(_ files: [ContainerFile]) throws {
+    package func stage(_ files: [ContainerFile]) throws {
         try FileSystem.removeAll(path)
         try FileSystem.createFolder(workingDirectory, mode: 0o700)
         for file in files {
@@ -120,6 +124,15 @@ struct MirrorFolder: Sendable {
     }
 
     // MARK: Output
+
+    /// Collects the job's files at `paths` into `target`, leaving out its secrets.
+    package func extractFiles(_ paths: [String], of job: JobRecord, to target: String) async throws -> OutputPlan {
+        try await tryOnThread {
+            var plan = try copyOut(paths, withholding: job.secretPaths, to: target)
+            plan.makeStorable(target)
+            return plan
+        }
+    }
 
     /// Copies the job's files that match `paths` into the local folder `target`; safe to repeat.
     ///

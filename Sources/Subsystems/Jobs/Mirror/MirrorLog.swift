@@ -1,11 +1,11 @@
 import Containers
 import FoundationEssentials
 import Glibc
-import JobModel
+package import JobModel
 import LinuxSystem
 
 /// Copies a mirrored (external batch) job's output into container-style log files, so that `job logs` can read it.
-struct MirrorLog: Sendable {
+package struct MirrorLog: Sendable {
     /// The position of the copy, saved after each write.
     struct Cursor: Codable {
         /// The read position in stdout, stderr and the batch system's log.
@@ -24,7 +24,7 @@ struct MirrorLog: Sendable {
     private var cursorFile: String { "\(folder)/cursor.json" }
 
     /// Copies new output; an incomplete line is copied only if `isLast`.
-    func update(at time: Timestamp, isLast: Bool) throws {
+    package func update(at time: Timestamp, isLast: Bool) throws {
         let stored = try? JSONDecoder().decode(Cursor.self, from: Data(FileSystem.read(cursorFile)))
         var cursor = stored ?? Cursor()
         let sources = [source.standardOutput, source.standardError, source.systemLog]

@@ -42,7 +42,8 @@ package final class Mirroring: Sendable {
 }
 
 extension MirrorLog {
-    init(of key: ContainerKey, source: MirrorFolder, _ configuration: AgentConfiguration) {
+    /// The log of the run in `source`, with the size limits of containers' logs.
+    package init(of key: ContainerKey, source: MirrorFolder, _ configuration: AgentConfiguration) {
         self.init(
             source: source,
             folder: "\(configuration.folders.state)/logs/\(key.job)/\(key.incarnation)",
@@ -54,7 +55,7 @@ extension MirrorLog {
 
 extension ContainerKey {
     /// Reads the name of a folder that is named after a key.
-    init?(folderName name: String) {
+    package init?(folderName name: String) {
         guard let dash = name.lastIndex(of: "-"), let number = UInt32(name[dash...].dropFirst()) else { return nil }
         self.init(job: JobID(rawValue: String(name[..<dash])), incarnation: Incarnation(rawValue: number))
     }

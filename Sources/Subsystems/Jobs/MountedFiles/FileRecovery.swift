@@ -17,7 +17,7 @@ import Replication
         case wait(reason: String)
     }
 
-    private let context: HookContext
+    private let context: RunContext
     private let host: any FileRollbackHost
     private let checkpointStore: any CheckpointStore
     private let plan: ContainerPlan
@@ -29,12 +29,12 @@ import Replication
         of record: JobRecord,
         host: any ContainerHost,
         checkpointStore: any CheckpointStore,
-        in context: HookContext
+        in context: RunContext
     ) {
         // Read-only mounts have no journal, but a node with other files there must pass the job on.
         let job = record.specification
         let hasFolders = !job.mounts.isEmpty || !job.volumes.isEmpty
-        guard job.comparesFiles || hasFolders && !job.type.servesRequests, let host = host.fileRollback else {
+        guard job.comparesFiles || hasFolders && !job.type.servesRequests, let host = host.abilities.fileRollback else {
             return nil
         }
         self.context = context

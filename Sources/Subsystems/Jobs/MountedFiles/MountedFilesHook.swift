@@ -14,7 +14,7 @@ struct MountedFilesHook: JobHook {
     let host: any ContainerHost
     let checkpointStore: any CheckpointStore
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         try await FileRecovery(plan, of: record, host: host, checkpointStore: checkpointStore, in: context)?
             .prepareStart()
     }
@@ -23,12 +23,12 @@ struct MountedFilesHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         let state = await context.newestState
         guard let record = state.job(key.job), record.incarnation == key.incarnation, record.member?.number ?? 0 == 0,
             case let owner = state.attemptOwner(of: record), let file = owner.logFile,
-            record.isFinalExit(with: exit), context.hasLease, let host = host.fileRollback
+            record.isFinalExit(with: exit), context.hasLease, let host = host.abilities.fileRollback
         else { return [] }
         var lines = (owner.fileWarnings ?? []).map { "warning: \($0)" }
         if case .signalled(_, isOutOfMemory: true) = exit, record.specification.failsOnOOM {

@@ -42,7 +42,7 @@ struct SubmountHook: JobHook {
     let host: (any SubmountHost)?
     let monitor: MountMonitor
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         let findings: SubmountSearch.Findings?
         do { findings = try await host?.findSubmounts(of: plan) } catch let hung as SubmountSearch.Unresponsive {
             // The node's label has no space for a key for each job of a long queue.
@@ -89,7 +89,7 @@ struct SubmountHook: JobHook {
         guard await context.reportDoubt(doubt) else { throw CancellationError() }
     }
 
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: RunContext) async {
         guard record.specification.runsOnNodeFiles, host?.openedEmptyFolders(in: key) != nil else { return }
         Task(name: "job.submounts") {
             while host?.openedEmptyFolders(in: key)?.isEmpty == true, !context.isAgentStopping {
@@ -99,7 +99,7 @@ struct SubmountHook: JobHook {
         }
     }
 
-    private func doubtOpenedFolders(of key: ContainerKey, in context: HookContext) async {
+    private func doubtOpenedFolders(of key: ContainerKey, in context: RunContext) async {
         guard let paths = host?.openedEmptyFolders(in: key), !paths.isEmpty else { return }
         await context.reportDoubt(Doubt(.input, Self.unreachableWarning, paths: paths))
     }
@@ -108,7 +108,7 @@ struct SubmountHook: JobHook {
         _ key: ContainerKey,
         with exit: ClusterModel.ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         await doubtOpenedFolders(of: key, in: context)
         guard case .exited(let code) = exit, code != 0, let record = await context.newestState.job(key.job),
@@ -118,7 +118,7 @@ struct SubmountHook: JobHook {
         return []
     }
 
-    private func warn(_ text: String, _ paths: [String], in context: HookContext) async {
+    private func warn(_ text: String, _ paths: [String], in context: RunContext) async {
         if !paths.isEmpty { await context.warnAboutFiles(text + Self.list(paths)) }
     }
 

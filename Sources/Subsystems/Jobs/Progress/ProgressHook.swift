@@ -17,8 +17,10 @@ struct ProgressHook: JobHook {
     /// The minimum run time before a warning that no progress was found, for a running job and for an ended job.
     private static let warningDelay = (running: Duration.seconds(300), ended: Duration.seconds(10))
 
-    func update(_ record: JobRecord, in context: HookContext) {
-        guard record.specification.reportsProgress, let host, context.container?.isProgressRead == false,
+    func applies(to record: JobRecord) -> Bool { record.specification.reportsProgress }
+
+    func update(_ record: JobRecord, in context: RunContext) {
+        guard let host, context.container?.isProgressRead == false,
             let key = context.container?.key, let reader = ProgressReader(record)
         else { return }
         context.container?.isProgressRead = true
@@ -29,7 +31,7 @@ struct ProgressHook: JobHook {
         _ key: ContainerKey,
         with exit: ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         guard exit.isSuccess, context.container?.isProgressRead == true,
             context.container?.hasProgressWarning == false, let record = await context.newestState.job(key.job),
@@ -42,7 +44,7 @@ struct ProgressHook: JobHook {
         _ key: ContainerKey,
         with initialReader: ProgressReader,
         on host: any ProgressHost,
-        in context: HookContext
+        in context: RunContext
     ) async {
         var reader = initialReader
         while context.container?.key == key, context.isRunning, !context.isAgentStopping {
@@ -57,7 +59,7 @@ struct ProgressHook: JobHook {
         }
     }
 
-    private func publish(_ reader: ProgressReader, of key: ContainerKey, in context: HookContext) async {
+    private func publish(_ reader: ProgressReader, of key: ContainerKey, in context: RunContext) async {
         guard let record = await context.newestState.job(key.job), context.container?.key == key, context.isRunning,
             record.incarnation == key.incarnation, record.incarnationStarted != nil
         else { return }
@@ -70,7 +72,7 @@ struct ProgressHook: JobHook {
         await context.recordEvent(warning)
     }
 
-    private func noProgressWarning(of record: JobRecord, beyond limit: Duration, in context: HookContext) -> JobEvent? {
+    private func noProgressWarning(of record: JobRecord, beyond limit: Duration, in context: RunContext) -> JobEvent? {
         let runTime = record.incarnationStarted.map { context.now() - $0 } ?? .zero
         // Usually only one member of a gang prints the progress.
         guard runTime >= limit, record.role.hasOwnLifecycle, record.reportedProgress == nil,

@@ -52,10 +52,10 @@ extension JobRunner {
         guard mayContinue else { return }
         // The previous agent's operation is over, so only a paused container stays frozen.
         if !host.isPaused(key) {
-            await bestEffort("thaw a container", of: key) { try await host.checkpoints?.thaw(key) }
+            await bestEffort("thaw a container", of: key) { try await host.abilities.checkpoints?.thaw(key) }
         }
         bestEffort("set the CPU limit", of: key) { try host.setCPULimit(record.cpuLimit, of: key) }
-        for hook in controller.hooks { await hook.running(key, of: record, since: nil, in: hookContext) }
+        for hook in controller.hooks(for: record) { await hook.running(key, of: record, since: nil, in: context) }
         await failInterruptedCheckpoint(record)
         await report([.job(.adopted(job: key.job, incarnation: key.incarnation, time: now()))])
     }

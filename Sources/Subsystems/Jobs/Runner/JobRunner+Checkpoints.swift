@@ -59,7 +59,7 @@ extension JobRunner {
     }
 
     func supportsCheckpoints(of record: JobRecord) -> Bool {
-        host.checkpoints != nil && !settings.missingFeatures.contains(record.specification.checkpointFeature)
+        host.abilities.checkpoints != nil && !settings.missingFeatures.contains(record.specification.checkpointFeature)
     }
 
     /// When the next automatic checkpoint is due, by the job's time limit, its interval, or the cost of a checkpoint.
@@ -78,7 +78,7 @@ extension JobRunner {
     }
 
     func takeCheckpoint(_ open: OpenCheckpoint, of record: JobRecord, _ key: ContainerKey) async {
-        guard let host = host.checkpoints else {
+        guard let host = host.abilities.checkpoints else {
             return await checkpointFailed(
                 open.generation,
                 "\(UnsupportedHostFeature.checkpoints)",
@@ -164,7 +164,7 @@ extension JobRunner {
         logger.warning("checkpoint.abandoned", metadata: ["container": "\(status.key)"])
         do {
             try host.setCPULimit(record.cpuLimit, of: status.key)
-            try await host.checkpoints?.thaw(status.key)
+            try await host.abilities.checkpoints?.thaw(status.key)
         } catch {
             logger.error("container.thaw.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
         }

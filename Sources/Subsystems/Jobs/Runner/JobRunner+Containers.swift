@@ -66,7 +66,7 @@ extension JobRunner {
 
     /// Runs the cleanup hooks.
     func cleanUp(_ key: ContainerKey) async {
-        for hook in controller.hooks.reversed() { await hook.cleanup(key, in: hookContext) }
+        for hook in controller.hooks(for: nil).reversed() { await hook.cleanup(key, in: context) }
     }
 
     func watch(_ key: ContainerKey, allocation: VCPUCount, cpuLimit: VCPUCount?, memoryLimit: ByteCount?) {
@@ -77,7 +77,7 @@ extension JobRunner {
             status.reportedOOMKills = sample.memoryKills
         }
         status.lastOOMReport = now()
-        if host.gpuCheckpoints?.hasSuspendedGPUs(key) == true { status.suspendedGPUs = SuspendedGPUs() }
+        if host.abilities.gpuCheckpoints?.hasSuspendedGPUs(key) == true { status.suspendedGPUs = SuspendedGPUs() }
         status.exitWatcher = Task(name: "job.exit") {
             let exit = await host.exit(of: key)
             if !Task.isCancelled { await handleExit(key, exit) }
@@ -114,8 +114,8 @@ extension JobRunner {
         // Wait for the report of the start, or a very short job would have no start time.
         try? await startReport.run {}
         var commands: [Command] = []
-        for hook in controller.hooks {
-            commands += await hook.exited(key, with: cause, lastSample: last, in: hookContext)
+        for hook in controller.hooks(for: await newestState.job(job)) {
+            commands += await hook.exited(key, with: cause, lastSample: last, in: context)
             // The agent is stopping, and the next one runs the hooks again.
             if Task.isCancelled { return }
         }

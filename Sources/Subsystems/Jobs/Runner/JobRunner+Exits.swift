@@ -1,4 +1,4 @@
-import JobModel
+package import JobModel
 import ClusterState
 import Glibc
 import ResourceSamples
@@ -25,7 +25,7 @@ extension JobRunner {
         else { return exit }
         if record.memoryLimit != nil {
             guard record.specification.resources.maxMemory != nil, let key = container?.key,
-                (host as? any MemoryGrowthHost)?.excessiveMemoryUse(of: key) == nil
+                host.abilities.memoryGrowth?.excessiveMemoryUse(of: key) == nil
             else { return exit }
         }
         return .signalled(number: SIGKILL, isOutOfMemory: true)
@@ -85,7 +85,7 @@ extension JobRunner {
         // reports it.
         let sample = status.recentSamples[status.recentSamples.count - 2]
         guard let record = state.job(job), sample.memoryKills > 0 || record.oomKillReported != nil else { return }
-        if let warning = hookContext.memoryWarning(record, sample) {
+        if let warning = context.memoryWarning(record, sample) {
             container?.pendingReport = Task(name: "job.note") {
                 await status.pendingReport?.value
                 await report([.job(.note([warning]))])
@@ -103,7 +103,7 @@ extension JobRunner {
 
 extension ContainerExit {
     /// An exit by SIGKILL that is not attributed to the job's memory use.
-    static var killed: ContainerExit { .signalled(number: SIGKILL, isOutOfMemory: false) }
+    package static var killed: ContainerExit { .signalled(number: SIGKILL, isOutOfMemory: false) }
     /// The exit code of a shell whose child was ended by SIGKILL.
     fileprivate static let killedShellCode = 128 + SIGKILL
 

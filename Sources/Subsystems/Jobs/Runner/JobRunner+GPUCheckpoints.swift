@@ -22,7 +22,7 @@ extension JobRunner {
 
     /// Suspends the GPUs of a job that has opted in; returns the memory that they held, or why it failed.
     func suspendGPUs(_ record: JobRecord, _ key: ContainerKey) async -> (memory: ByteCount, failure: String?) {
-        guard record.specification.resources.checkpointsGPUs, let gpus = host.gpuCheckpoints else {
+        guard record.specification.resources.checkpointsGPUs, let gpus = host.abilities.gpuCheckpoints else {
             return (.zero, nil)
         }
         await container?.suspendedGPUs?.resumeTask?.value
@@ -60,7 +60,7 @@ extension JobRunner {
     /// Suspends the GPUs as the first step of a migration, or returns false if that is already done or not needed.
     func suspendGPUs(_ record: JobRecord, _ key: ContainerKey, for migration: Migration) -> Bool {
         let number = migration.number
-        guard record.specification.resources.checkpointsGPUs, host.gpuCheckpoints != nil,
+        guard record.specification.resources.checkpointsGPUs, host.abilities.gpuCheckpoints != nil,
             container?.suspendedGPUs?.migration != number
         else { return false }
         runOperation(.migrate) { [self] in
@@ -120,12 +120,12 @@ extension JobRunner {
 
     private func resumeGPUs(_ key: ContainerKey) async {
         let began = ContinuousClock.now
-        do { try await host.gpuCheckpoints?.resumeGPUs(of: key) } catch {
+        do { try await host.abilities.gpuCheckpoints?.resumeGPUs(of: key) } catch {
             guard !Task.isCancelled, container?.key == key, isRunning else { return }
             return await gpuResumeFailed(key, error)
         }
         // A container that has just been stopped stays suspended.
-        if host.gpuCheckpoints?.hasSuspendedGPUs(key) == false {
+        if host.abilities.gpuCheckpoints?.hasSuspendedGPUs(key) == false {
             logger.info(
                 "gpu.resumed",
                 metadata: ["container": "\(key)", "duration": "\(began.duration(to: .now).text)"]

@@ -36,7 +36,7 @@ extension JobRunner {
     ///
     /// On a timeout or abort, it unlocks the network and fails the checkpoint.
     private func lockWithGang(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
-        do { try await host.network?.lockNetwork(key) } catch {
+        do { try await host.abilities.network?.lockNetwork(key) } catch {
             await checkpointFailed(generation, "\(error)", isInterrupted: false)
             return false
         }
@@ -46,7 +46,7 @@ extension JobRunner {
         }
         if let record { return record.openCheckpoint?.generation == generation }
         // Unlock before reporting, because the report waits for a leader.
-        await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }
+        await bestEffort("unlock the network", of: key) { try await host.abilities.network?.unlockNetwork(key) }
         let hasTimedOut = ContinuousClock.now >= deadline
         let reason = hasTimedOut ? await barrierTimeoutReason() : "it was interrupted before the dump"
         await checkpointFailed(generation, reason, isInterrupted: !hasTimedOut)
@@ -61,7 +61,7 @@ extension JobRunner {
         // The end of a post-copy reconciles the job, which evaluates this condition again.
         let record = await waitForRecord { postCopy == nil || $0.openCheckpoint?.generation != generation }
         if let record { return record.openCheckpoint?.generation == generation }
-        await bestEffort("unlock the network", of: key) { try await host.network?.unlockNetwork(key) }
+        await bestEffort("unlock the network", of: key) { try await host.abilities.network?.unlockNetwork(key) }
         await checkpointFailed(generation, "it was interrupted before the dump", isInterrupted: true)
         return false
     }
@@ -84,8 +84,8 @@ extension JobRunner {
         for _ in 1...Self.unlockAttempts {
             guard isRunning else { return }
             do {
-                try await host.checkpoints?.thaw(key)
-                try await host.network?.unlockNetwork(key)
+                try await host.abilities.checkpoints?.thaw(key)
+                try await host.abilities.network?.unlockNetwork(key)
                 bestEffort("set the CPU limit", of: key) { try host.setCPULimit(cpuLimit, of: key) }
                 return await setFrozen(key, false, cpuLimit: cpuLimit)
             } catch {

@@ -102,7 +102,7 @@ import Waiting
 
     var migrator: JobMigrator { JobMigrator(runner: self) }
     var restorer: ContainerRestorer { ContainerRestorer(runner: self) }
-    var hookContext: HookContext { HookContext(self) }
+    var context: RunContext { RunContext(self) }
 
     /// Starts the operation that the job's record asks for, unless one is under way.
     func reconcile(_ state: ClusterState) {
@@ -119,7 +119,7 @@ import Waiting
             of: job,
             usableVCPUs: knownWidth
         )
-        if let record { for hook in controller.hooks { hook.update(record, in: hookContext) } }
+        if let record { for hook in controller.hooks(for: record) { hook.update(record, in: context) } }
         if let operation {
             operation.recordChanged?(record)
             // Abort the operation, so that stopping the job does not wait for an image pull or a checkpoint.
@@ -249,7 +249,9 @@ import Waiting
     /// Tracks a container that runs before all its memory is loaded, and calls `arrived` with the result.
     func followPostCopy(_ key: ContainerKey, then arrived: @escaping @Sendable (PostCopyResult?) async -> Void) {
         metrics.restoresLazy.increment()
-        postCopy = Task(name: "job.memory") { await arrived(await host.checkpoints?.waitForPostCopy(of: key)) }
+        postCopy = Task(name: "job.memory") {
+            await arrived(await host.abilities.checkpoints?.waitForPostCopy(of: key))
+        }
     }
 
     /// Adds an event to the job's history.

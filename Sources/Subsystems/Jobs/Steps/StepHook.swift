@@ -7,9 +7,11 @@ import ResourceSamples
 /// Passes the shared files of a job from each of its steps to the next.
 struct StepHook: JobHook {
     /// Nil if containers are simulated, and so have no files.
-    let host: SystemContainerHost?
+    let host: (any FileHost)?
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func applies(to record: JobRecord) -> Bool { record.specification.steps != nil }
+
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         guard let host, record.stepIndex > 0 else { return }
         let files = StepFiles(after: record.stepIndex - 1, of: record, in: host.nodeFiles.stepsFolder)
         let target = "\(host.nodeFiles.callsFolder)/\(record.id)/shared"
@@ -21,19 +23,16 @@ struct StepHook: JobHook {
         _ key: ContainerKey,
         with exit: ClusterModel.ContainerExit,
         lastSample: CgroupSample?,
-        in context: HookContext
+        in context: RunContext
     ) async -> [Command] {
         guard let host, let record = await context.newestState.job(key.job), record.incarnation == key.incarnation,
             record.continuesWithNextStep(after: exit)
         else { return [] }
         let files = StepFiles(after: record.stepIndex, of: record, in: host.nodeFiles.stepsFolder)
-        let secrets = (record.specification.files.secrets ?? []).compactMap(\.target)
-        let paths = record.specification.pathsSharedBySteps
         var warnings: [String]
         do {
-            let output = try host.runtime.output(of: host.id(key))
             warnings = try await tryOnThread {
-                try files.save { try output.moveFiles([], withholding: secrets, to: $0, staging: paths) }.warnings
+                try files.save { try host.moveSharedFiles(of: key, for: record, to: $0) }.warnings
             }
         } catch {
             let reason = (error as? SystemError)?.reason ?? "some are missing"

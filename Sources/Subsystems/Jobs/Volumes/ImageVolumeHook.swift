@@ -12,7 +12,7 @@ struct ImageVolumeHook: JobHook {
     let stateFolder: String?
     let volumes: VolumeHook
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         guard record.instance != nil, let stateFolder, await context.newestState.hasNewestFormat,
             case let folders = record.specification.unkeptFolders(among: plan.image?.volumes ?? []), !folders.isEmpty
         else { return }

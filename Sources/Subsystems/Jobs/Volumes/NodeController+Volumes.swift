@@ -86,15 +86,11 @@ extension NodeController {
 
     /// The size of the files that the volume's writers have deleted but still hold open, which `du` does not count.
     private func deletedBytes(in id: VolumeID) async -> ByteCount {
-        guard let host = host as? SystemContainerHost else { return .zero }
         let state = await newestState
-        var mounts: [(container: ContainerID, target: String)] = []
-        for key in writers(of: id).compactMap({ $0.container?.key }) {
-            let own = state.job(key.job)?.specification.volumes.filter { $0.name == id.name } ?? []
-            let main = host.id(key)
-            for mount in own { mounts.append((mount.container.map(main.extra) ?? main, mount.target)) }
+        let mounts = writers(of: id).compactMap { $0.container?.key }.flatMap { key in
+            (state.job(key.job)?.specification.volumes ?? []).filter { $0.name == id.name }.map { (key, $0) }
         }
-        return await host.runtime.deletedBytes(in: mounts)
+        return await host.abilities.files?.deletedBytes(in: mounts) ?? .zero
     }
 
     /// Freezes the volume's writers, or thaws those that are frozen for it.

@@ -6,7 +6,7 @@ import LinuxSystem
 struct VolumeHook: JobHook {
     let watchQuota: @NodeActor (VolumeID) -> Void
 
-    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: HookContext) async throws {
+    func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         guard !record.specification.volumes.isEmpty else { return }
         if await context.newestState.changesVolumes(byStarting: record) {
             try await commit(.useVolumes(job: record.id, time: context.now()), in: context)
@@ -24,7 +24,7 @@ struct VolumeHook: JobHook {
         }
     }
 
-    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: HookContext) async {
+    func running(_ key: ContainerKey, of record: JobRecord, since start: Timestamp?, in context: RunContext) async {
         // An instance may have got the volumes of its image during the start.
         let record = await context.newestState.job(record.id) ?? record
         let written = record.writtenVolumes
@@ -33,7 +33,7 @@ struct VolumeHook: JobHook {
         for id in written { watchQuota(id) }
     }
 
-    private func commit(_ command: VolumeCommand, in context: HookContext) async throws {
+    private func commit(_ command: VolumeCommand, in context: RunContext) async throws {
         guard let outcome = await context.report([.volume(command)]).last else { throw CancellationError() }
         if let refusal = outcome.refusal { throw refusal }
     }

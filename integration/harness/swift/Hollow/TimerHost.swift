@@ -22,6 +22,12 @@ final class TimerHost: NetworkHost {
         var hasEnded = false
     }
 
+    var abilities: HostAbilities {
+        var abilities = HostAbilities()
+        abilities.network = self
+        return abilities
+    }
+
     /// The vCPUs that a container seems to use, so that its CPU time is reported as a real job's is.
     private static let usage = 0.5
 

@@ -16,18 +16,16 @@ package protocol CopyEraser: Sendable {
 }
 
 extension SystemContainerHost: CopyEraser {
-    /// Deletes build caches, the files that rollbacks have set aside, and images in AWS.
+    /// Deletes the files that rollbacks have set aside.
     package func eraseCopies(
         of withdrawals: [UnfinishedWithdrawal],
         isAffected: @Sendable ([DatasetReference]) async throws -> Bool
     ) async throws -> Bool {
-        let areCachesErased = try await buildCaches.erase(for: withdrawals)
         let journals = journals
         for (job, sources) in journals.backupSources {
             guard try await isAffected(sources.compactMap(DatasetReference.init(text:))) else { continue }
             try await tryOnThread { try journals.removeBackups(of: job) }
         }
-        try await awsRelay?.delete(withdrawals.flatMap(\.images).map { DatasetImage($0.digest, in: $0.name).key })
-        return areCachesErased
+        return true
     }
 }

@@ -43,6 +43,9 @@ package struct NodeFiles: Sendable {
         await onThread { bestEffort("delete staged inputs", of: job) { try FileSystem.removeAll(folder) } }
     }
 
+    /// The folder that holds the output of a run until its container is removed.
+    package func outputFolder(of key: ContainerKey) -> String { "\(stateFolder)/output/\(key)" }
+
     /// Contains a folder for each job with steps, which holds its shared files between two steps.
     package var stepsFolder: String { "\(stateFolder)/steps" }
 

@@ -49,9 +49,6 @@ extension SystemContainerHost {
 
     // MARK: Output
 
-    /// The folder that holds a container's output until the container is removed.
-    func outputFolder(of key: ContainerKey) -> String { "\(runtime.configuration.stateFolder)/output/\(key)" }
-
     /// Stores a container's output; after a failure it is moved to ``NodeFiles/keptOutputs`` for a retry.
     ///
     /// Unless all went well, the output is also in the layer afterwards, so that it is among the job's kept files.
@@ -63,7 +60,7 @@ extension SystemContainerHost {
     ) async -> OutputReport {
         var report = OutputReport()
         guard case let files = job.specification.files, files.hasOutput else { return report }
-        let folder = outputFolder(of: key)
+        let folder = nodeFiles.outputFolder(of: key)
         let id = "\(key)"
         let keptOutputs = nodeFiles.keptOutputs
         let layer = layer(of: key, for: job)
@@ -115,7 +112,7 @@ extension SystemContainerHost {
         _ report: inout OutputReport
     ) async throws {
         let files = job.specification.files
-        let folder = outputFolder(of: key)
+        let folder = nodeFiles.outputFolder(of: key)
         // Check the file servers first, because a copy that hangs holds a thread until they answer.
         let stageOutPaths = files.stagedNodePaths.filter(\.isWritten).map(\.path)
         try await waitUntilResponsive(stageOutPaths + [job.specification.outputFolder].compactMap(\.self), for: job)

@@ -76,7 +76,6 @@ extension SystemContainerHost {
             }
         }
         await collectImages()
-        await trimBuildCaches()
     }
 
     /// Removes unpinned images while the cache exceeds its limit.

@@ -20,7 +20,7 @@ extension SystemContainerHost {
         // The disk would stay full for all users.
         guard layer?.hasFilledNodeDisk != true else { return nil }
         let mirrored = mirrorFolder(of: key, for: job)
-        let staging = outputFolder(of: key) + "/.files"
+        let staging = nodeFiles.outputFolder(of: key) + "/.files"
         let specification = job.specification
         let hasCopies = !job.state.isFinal && specification.datasets?.contains { $0.isCopy == true } == true
         // Without the originals, unchanged files are kept too.

@@ -90,7 +90,7 @@ extension SystemContainerHost {
         }
         do {
             try channel.start(
-                ownID(key),
+                key.containerID,
                 variables: changedVariables.map { "\($0.name)=\($0.value)" },
                 arguments: prefix + job.command + job.arguments,
                 earlierCPUTime: container.counters?.unchargedCPUTime ?? .zero
@@ -119,7 +119,7 @@ extension SystemContainerHost {
 
     private func end(of key: ContainerKey, through channel: TaskChannel) async -> ClusterModel.ContainerExit {
         let id = channel.container
-        var taskExit = try? await channel.exit(of: ownID(key))
+        var taskExit = try? await channel.exit(of: key.containerID)
         var containerExit: Containers.ContainerExit?
         if taskExit == nil {
             await kill(id)
@@ -222,7 +222,7 @@ extension SystemContainerHost {
     func reusedLogs(of key: ContainerKey) -> (folder: String, owner: UserID?)? {
         pool.withLock { pool in
             pool.processes[key].flatMap { pool.containers[$0.container] }.map {
-                ($0.channel.logs(of: ownID(key)), $0.owner)
+                ($0.channel.logs(of: key.containerID), $0.owner)
             }
         }
     }

@@ -17,20 +17,17 @@ package import Tunnels
 /// Runs this node's containers with runc, CRIU and cgroups.
 package final class SystemContainerHost: ContainerHost, LogSource {
     let runtime: ContainerRuntime
-    let nodeFiles: NodeFiles
+    /// The folders for images, inputs and output.
+    package let nodeFiles: NodeFiles
     let supplier: any JobSupplier
     let datasets: any DatasetSupplier
-    package let mirroring: Mirroring?
-    package let awsRelay: AWSRelay?
+    let mirroring: Mirroring?
     let archive: LogArchive
     let logQuota: LogQuota
     /// The DNS domains of users on this node.
     package let userDomains: UserDomains
     let scratchFolder: String
     let cacheLimit: ByteCount
-    /// The node's variables for builds, such as those for its site's mirrors.
-    let buildEnvironment: [JobSpecification.EnvironmentVariable]
-    let buildCaches: BuildCaches
     package let gpus: GPUMonitor
     let logger: Logger
     let countersByContainer = Mutex<[ContainerKey: ContainerCounters]>([:])
@@ -41,6 +38,25 @@ package final class SystemContainerHost: ContainerHost, LogSource {
 
     var images: ImageCache { nodeFiles.images }
     var jobImages: JobImages { nodeFiles.jobImages }
+
+    package var abilities: HostAbilities {
+        var abilities = HostAbilities()
+        abilities.checkpoints = self
+        abilities.migration = self
+        abilities.network = self
+        abilities.files = self
+        abilities.fileRollback = self
+        abilities.instances = self
+        abilities.mirroring = mirroring
+        abilities.extraContainers = self
+        abilities.gpus = self
+        abilities.gpuCheckpoints = self
+        abilities.memoryGrowth = self
+        abilities.processes = self
+        abilities.progress = self
+        abilities.submounts = self
+        return abilities
+    }
 
     struct ContainerCounters {
         let group: any ProcessGroup
@@ -60,7 +76,6 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         supplier: any JobSupplier,
         datasets: any DatasetSupplier,
         mirroring: Mirroring?,
-        awsRelay: AWSRelay? = nil,
         logger: Logger
     ) throws {
         var slice: CgroupSlice?
@@ -78,17 +93,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         self.supplier = supplier
         self.datasets = datasets
         self.mirroring = mirroring
-        self.awsRelay = awsRelay
         archive = LogArchive(folder: configuration.folders.state + "/logs")
         logQuota = LogQuota(archive, limit: configuration.containerLogs.userLimit)
         userDomains = UserDomains(runtimeFolder: configuration.folders.runtime)
         scratchFolder = configuration.checkpoints.tmpfs
         cacheLimit = configuration.images.cacheLimit
-        buildEnvironment = configuration.images.buildEnvironment.map { text in
-            let name = text.prefix { $0 != "=" }
-            return .init(name: String(name), value: String(text[name.endIndex...].dropFirst()))
-        }
-        buildCaches = BuildCaches(stateFolder: configuration.folders.state, limit: configuration.images.buildCacheLimit)
         gpus = GPUMonitor(inventory, configuration, logger: logger)
         self.logger = logger
         if !runtime.hasInit {
@@ -118,7 +127,9 @@ package final class SystemContainerHost: ContainerHost, LogSource {
             if case .running = $0.state { migrationNumbers[$0.id] != nil } else { false }
         }
         let keptFolders = Set(
-            (frozenContainers.map(\.id) + retainedDumpsWithLocks().map(ownID)).map { "\($0)\(Self.migrationSuffix)" }
+            (frozenContainers.map(\.id) + retainedDumpsWithLocks().map(\.containerID)).map {
+                "\($0)\(Self.migrationSuffix)"
+            }
         )
         // Adoption has ended the previous agent's dumps and restores, so their folders can be removed. Only dumps that
         // may have been handed over are still needed.
@@ -214,7 +225,7 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         request.keepsMoreLogs = plan.specification.files.output != nil
         request.earlierOutput = earlierOutput(of: plan)
         if plan.specification.isFollowed { request.followedOutput = .beginning }
-        request.suppliedMounts += try await plan.volumeMounts() + plan.buildMounts
+        request.suppliedMounts += try await plan.volumeMounts() + plan.suppliedMounts
         request.suppliedMounts += try await datasetMounts(of: plan.key.job, plan.specification)
         return request
     }
@@ -402,16 +413,11 @@ package final class SystemContainerHost: ContainerHost, LogSource {
         } catch {
             logger.warning("container.logs.lost", metadata: ["container": "\(key)", "error": "\(error)"])
         }
-        if case let output = outputFolder(of: key), FileSystem.exists(output) {
+        if case let output = nodeFiles.outputFolder(of: key), FileSystem.exists(output) {
             await onThread { bestEffort("remove an output folder", of: key) { try FileSystem.removeAll(output) } }
         }
         if reused == nil { try await runtime.remove(id(key)) } else { pool.withLock { $0.processes[key] = nil } }
         if hasSuspendedGPUs(key) { try FileSystem.removeAll(gpuSuspensionFile(key)) }
-    }
-
-    /// Counts the archived logs of a container against a user's limit.
-    package func chargeLogs(of key: ContainerKey, to owner: UserID) async throws {
-        try await tryOnThread { [logQuota] in try logQuota.charge(key, to: owner) }
     }
 
     /// Moves the small archived logs into a database.
@@ -512,7 +518,5 @@ package final class SystemContainerHost: ContainerHost, LogSource {
     package func archivedJobs() async throws -> [JobID] { jobImages.jobs.union(try archive.jobs()).sorted() }
 
     /// The container that a job runs in.
-    func id(_ key: ContainerKey) -> ContainerID { pool.withLock { $0.container(running: key) } ?? ownID(key) }
-
-    func ownID(_ key: ContainerKey) -> ContainerID { ContainerID(job: key.job, incarnation: key.incarnation) }
+    func id(_ key: ContainerKey) -> ContainerID { pool.withLock { $0.container(running: key) } ?? key.containerID }
 }

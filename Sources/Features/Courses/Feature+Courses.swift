@@ -1,0 +1,14 @@
+package import FeatureCore
+import SubsystemCore
+
+extension Feature {
+    /// Answers the `godwit course` commands.
+    package static func courses(_ agent: FeatureContext) -> Feature {
+        let routes =
+            CourseHandler(replica: agent.replica, now: agent.now).routes
+            + CourseReportHandler(replica: agent.replica, now: agent.now).routes
+        var feature = Feature()
+        feature.assemble = { $0.subsystems.append(Subsystem("courses", routes: routes)) }
+        return feature
+    }
+}
