@@ -133,6 +133,7 @@ package actor Replica {
         let snapshotIndex = opened.persisted.snapshot.metadata.index
         let view = try ViewDisk.load(opened.viewParts)
         viewDisk = view.disk
+        if let damage = view.damage { logger.warning("view.unreadable", metadata: ["error": "\(damage)"]) }
         if view.disk.hasState {
             followedGroup = FollowedGroup(membership: view.disk.header.membership, log: (opened.state, snapshotIndex))
             state = view.state ?? ClusterState()

@@ -46,12 +46,12 @@ struct ViewDisk: Sendable {
 
     /// Reads the stored parts.
     ///
-    /// A state that this release cannot read is left out, because the leader sends it again.
-    static func load(_ parts: [[UInt8]]) throws -> (disk: ViewDisk, state: ClusterState?) {
+    /// A state that this release cannot read is left out, because the leader sends it again; `damage` says why.
+    static func load(_ parts: [[UInt8]]) throws -> (disk: ViewDisk, state: ClusterState?, damage: (any Error)?) {
         var disk = ViewDisk()
-        guard let first = parts.first else { return (disk, nil) }
+        guard let first = parts.first else { return (disk, nil, nil) }
         disk.header = try StateCoding.decode(ViewHeader.self, from: first)
-        guard parts.count > 1 else { return (disk, nil) }
+        guard parts.count > 1 else { return (disk, nil, nil) }
         disk.hasState = true
         do {
             var state = try StateCoding.decode(ClusterState.self, from: parts[1])
@@ -60,9 +60,9 @@ struct ViewDisk: Sendable {
                 _ = state.applyViewChanges(update.changes)
                 disk.header.advance(to: update)
             }
-            return (disk, state)
+            return (disk, state, nil)
         } catch {
-            return (disk, nil)
+            return (disk, nil, error)
         }
     }
 
