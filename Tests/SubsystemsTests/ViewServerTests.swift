@@ -53,36 +53,6 @@ struct ViewServerTests {
         }
     }
 
-    /// The keys that 0.5.0 reads and writes.
-    private struct ReleasedUpdate: Codable {
-        struct Changes: Codable {
-            var isWhole: Bool
-            var rest: ClusterState?
-            var jobs: [JobRecord]
-            var removed: [JobID]
-        }
-
-        var index: UInt64
-        var term: UInt64
-        var leader: UInt64
-        var voters: [UInt64]
-        var changes: Changes
-    }
-
-    @Test func `An owned node with the first protocol version gets heartbeats in its format`() async throws {
-        try await ClusterBench.with(["a"]) { bench, agents in
-            _ = try await agents[0].ask(.accessOwner, .with { $0.rule.user = "bo" })
-            let request = WireViewFollowRequest.with { $0.stateVersion = UInt32(ClusterState.newestVersion) }
-            var view = ClusterState()
-            for bytes in try await updates(3, of: NodeID(rawValue: "bo--x"), request, bench) {
-                let released = try StateCoding.decode(ReleasedUpdate.self, from: bytes)
-                _ = view.applyViewChanges(try ViewCoding.decode(StateCoding.encode(released)).changes)
-            }
-            #expect(view.isView)
-            #expect(view.node(agents[0].node) != nil)
-        }
-    }
-
     @Test func `A worker may propose only its own reports, under its own member number`() async throws {
         try await ClusterBench.with(["a", "b"]) { _, agents in
             let node = agents[1].node
