@@ -285,9 +285,12 @@ def functions(cluster: Cluster) -> None:
 def gangs(cluster: Cluster) -> None:
     """The first member writes the version, and a revocation stops all members."""
     ada, bob = shared(cluster, "mesh")
-    bob.await_state(bob.submit("solve", "mesh", COPY, nodes=2, output=into("field")), "completed")
+    first_copies = f'[ "$GODWIT_MEMBER" != 0 ] || {COPY}'
+    bob.await_state(bob.submit("solve", "mesh", first_copies, nodes=2, output=into("field")), "completed")
     expect(list(states(bob.ask("dataset lineage --job solve"))) == ["mesh@1", "field@1"], "the gang has no lineage")
     expect(bob.ask("dataset show field")["dataset"]["versionCount"] == 1, "several members have written a version")
+    spread = bob.submit("spread", "mesh", COPY, nodes=2, output=into("parts"))
+    bob.await_state(spread, "failed", "lacks the files of member 1")
     bob.await_log(bob.submit("endless", "mesh", HOLD, nodes=2))
     expect(ada.ask("dataset revoke mesh --user bob")["stoppedJobs"] == 1, "a gang is not one job")
     bob.await_state("endless", "failed", "has ended")
