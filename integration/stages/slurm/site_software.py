@@ -13,7 +13,8 @@ from pathlib import Path
 from expectations import eventually
 
 USER, UID = "ada", 61234
-PACKAGES = ["lmod", "environment-modules", "slapd", "nslcd", "libnss-ldapd"]
+# slapd needs the library of its own version, which may be newer than the installed one.
+PACKAGES = ["lmod", "environment-modules", "slapd", "libldap-2.5-0", "nslcd", "libnss-ldapd"]
 CACHE = Path.home() / ".cache/godwit/site-packages"
 ENTRIES = f"""\
 dn: o=site
