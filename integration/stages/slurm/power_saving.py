@@ -271,7 +271,8 @@ def lost_call(site: Site) -> None:
 
 def dead_node(site: Site) -> None:
     """A node whose slurmd has died is powered down, and comes back with a new machine for its requeued job."""
-    job = site.submit("victim", "until [ -e victim.go ]; do sleep 0.2; done", "--nodelist=batch-1")
+    # If the end of the machine reaches `sleep` first, the shell would print "Killed".
+    job = site.submit("victim", "until [ -e victim.go ]; do sleep 0.2; done 2>/dev/null", "--nodelist=batch-1")
     eventually("the job", lambda: site.output("victim"), seconds=120)
     os.kill(int((site.folder / "slurmd-batch-1.pid").read_text()), signal.SIGKILL)
     eventually("the end of its machine", lambda: not site.machines(), seconds=180, pause=1)
