@@ -15,21 +15,18 @@ extension ComposeService {
 
     func readMounts(of service: Field, root: Field) {
         for field in service["volumes"]?.elements ?? [] {
-            guard let mount = parse(mount: field) else { continue }
-            if let source = mount.source {
-                if source.first.map("/.~".contains) == true {
-                    bind(source, mount, for: field)
-                } else {
-                    mountVolume(source, mount, root: root, for: field)
-                }
-            } else {
-                mountAnonymous(mount, for: field)
+            let isShort = field.node.scalar != nil
+            guard let mount = isShort ? parseShortMount(field) : parseLongMount(field) else { continue }
+            switch mount.source {
+            case nil: mountAnonymous(mount, for: field)
+            case let path? where path.first.map("/.~".contains) == true: bind(path, mount, for: field)
+            case let name?: mountVolume(name, mount, root: root, for: field)
             }
         }
         for field in service["tmpfs"]?.elements ?? [] {
             if let path = text(field)?.cut(at: ":").head { draft.addScratchFolder(at: path, for: field) }
         }
-        if root.node["services"] != nil { root["volumes"]?.markHandled() }
+        volumeDefinitions(in: root)?.markHandled()
         guard draft.isService, !draft.isStep else { return }
         let reason =
             "unlike in Docker, files outside of volumes are lost when a container restarts; 'godwit service show' "
@@ -37,25 +34,30 @@ extension ComposeService {
         draft.remark(0, "", nil, reason)
     }
 
-    private func parse(mount field: Field) -> Mount? {
-        guard field.node.scalar == nil else {
-            let parts = text(field)?.parts(between: ":") ?? []
-            if parts.count == 1, parts[0].hasPrefix("/") { return Mount(target: parts[0]) }
-            guard (2...3).contains(parts.count), !parts[0].isEmpty else {
-                field.remark(.volumes, RemarkText.volumes)
-                return nil
-            }
-            let options = Set(parts.dropFirst(2).flatMap { $0.parts(between: ",") })
-            if !options.isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent", "nocopy"]) {
-                field.remark(.volumes, "all options except ro and nocopy are ignored")
-            }
-            return Mount(source: parts[0], target: parts[1], options: options)
+    /// The top-level `volumes`; in a file without `services`, that name would be a service.
+    private func volumeDefinitions(in root: Field) -> Field? { root.node["services"] == nil ? nil : root["volumes"] }
+
+    /// Reads `TARGET` or `SOURCE:TARGET[:OPTIONS]`.
+    private func parseShortMount(_ field: Field) -> Mount? {
+        let parts = text(field)?.parts(between: ":") ?? []
+        if parts.count == 1, parts[0].hasPrefix("/") { return Mount(target: parts[0]) }
+        guard (2...3).contains(parts.count), !parts[0].isEmpty else {
+            field.remark(.volumes, RemarkText.volumes)
+            return nil
         }
+        let options = Set(parts.dropFirst(2).flatMap { $0.parts(between: ",") })
+        if !options.isSubset(of: ["ro", "rw", "z", "Z", "cached", "delegated", "consistent", "nocopy"]) {
+            field.remark(.volumes, "all options except ro and nocopy are ignored")
+        }
+        return Mount(source: parts[0], target: parts[1], options: options)
+    }
+
+    /// Reads a mapping with `type`, `source` and `target`.
+    private func parseLongMount(_ field: Field) -> Mount? {
         let type = field["type"]?.text
         let source = field["source"].flatMap(text)
-        guard let target = field["target"].flatMap(text),
-            type == "volume" || type == "tmpfs" || type == "bind" && source != nil
-        else {
+        let isSupported = type == "bind" ? source != nil : type == "volume" || type == "tmpfs"
+        guard let target = field["target"].flatMap(text), isSupported else {
             field.remark(.volumes, RemarkText.volumes)
             return nil
         }
@@ -90,7 +92,9 @@ extension ComposeService {
             )
         }
         let isTimeZone = LocalMount.timeZoneFiles.contains(source)
-        guard draft.isService, !written.hasPrefix("/") || isTimeZone else {
+        // A stack takes relative paths, and the time zone, from the submitter's machine.
+        let isUploaded = draft.isService && (isTimeZone || !written.hasPrefix("/"))
+        guard isUploaded else {
             draft.mount(source, at: mount.target, isReadOnly: mount.isReadOnly)
             draft.keyComments["mounts"] = "these must exist on the node; they are not created"
             let reason = "this is a path on the node, so the container runs as your Unix user, without capabilities"
@@ -112,17 +116,21 @@ extension ComposeService {
     }
 
     private func mountVolume(_ name: String, _ mount: Mount, root: Field, for field: Field) {
-        let definition = root.node["services"] == nil ? nil : root["volumes"]?[name]
+        let definitions = volumeDefinitions(in: root)
+        let definition = definitions?[name]
+        let isReplacedByFolder = draft.submitter.volumes[name] != nil
         // A misspelt name would give a database a new, empty volume.
-        if draft.isService, draft.submitter.volumes[name] == nil, root.node["services"] != nil,
-            let declared = root["volumes"]?.entries.map(\.key), !declared.contains(name)
+        if draft.isService, !isReplacedByFolder, let declared = definitions?.entries.map(\.key),
+            !declared.contains(name)
         {
             let remedy = "add it there, or write one of: \(declared.joined(separator: ", ").prefix(200))"
             return draft.refuse(field.position, field.path, "`volumes` has no '\(name.prefix(100))'; " + remedy)
         }
         let external = definition?["external"]
-        let isExternal = external.map { $0.node.scalar == nil || $0.flag == true } ?? false
-        var ownName = (definition?["name"] ?? (external?.node.scalar == nil ? external?["name"] : nil)).flatMap(text)
+        // The older syntax is `external: {name: NAME}`.
+        let externalMapping = external?.node.scalar == nil ? external : nil
+        let isExternal = externalMapping != nil || external?.flag == true
+        var ownName = (definition?["name"] ?? externalMapping?["name"]).flatMap(text)
         // `docker compose config` writes out the name that a volume of the project has anyway.
         if !isExternal, ownName == "\(variable("COMPOSE_PROJECT_NAME") ?? "")_\(name)" { ownName = nil }
         var volume = DraftVolume(
@@ -134,7 +142,7 @@ extension ComposeService {
         volume.isReadOnly = mount.isReadOnly
         volume.isFilledFromImage = mount.isFilledFromImage
         draft.mount(volume, named: name, for: field)
-        guard let definition, draft.submitter.volumes[name] == nil else { return }
+        guard let definition, !isReplacedByFolder else { return }
         if definition.node["driver"]?.scalar == "local" { definition["driver"]?.markHandled() }
         let remedy = "to use a folder that the nodes have, add --volume \(name.prefix(253))=/FOLDER"
         definition.remarkOnUnreadFields([
@@ -151,8 +159,9 @@ extension ComposeService {
             return draft.addFile(DraftFile(.folder, at: mount.target, for: field))
         }
         let path = absolute(mount.target, from: "/")
+        let instanceCount = instances.flatMap(nonNegativeInteger) ?? 1
         var volume =
-            instances.flatMap(nonNegativeInteger) ?? 1 > 1
+            instanceCount > 1
             ? DraftVolume(path, .perInstance(size: DraftVolume.defaultSize), at: path, for: field)
             : DraftVolume(draft.name + path, .created(size: nil), at: path, for: field)
         volume.isFilledFromImage = mount.isFilledFromImage
