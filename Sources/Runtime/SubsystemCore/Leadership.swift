@@ -53,7 +53,7 @@ package actor Leadership {
     private var lastScan: ContinuousClock.Instant?
 
     /// No new jobs are placed on a node that has been silent for this long, beyond the pause that it announced.
-    private let silenceLimit: Duration = .seconds(4)
+    package static let silenceLimit: Duration = .seconds(4)
 
     package init(
         node: NodeID,
@@ -170,17 +170,23 @@ package actor Leadership {
             liveness?.scale = newScale
         }
         guard let liveness else { return }
-        overdue = Set(liveNodes.filter { $0 != node && liveness.silence(of: $0, at: moment) > silenceLimit })
+        overdue = Set(liveNodes.filter { $0 != node && liveness.silence(of: $0, at: moment) > Self.silenceLimit })
         lastScan = moment
     }
 
     /// Whether a node renews its lease on time; nil if this member does not lead.
     package func isRenewingLease(_ node: NodeID) -> Bool? {
-        liveness.map { $0.silence(of: node, at: monotonicNow()) <= silenceLimit }
+        liveness.map { $0.silence(of: node, at: monotonicNow()) <= Self.silenceLimit }
+    }
+
+    /// Those of the nodes that have been silent for longer than `limit`; nil if this member does not lead.
+    package func silentNodes(among nodes: Set<NodeID>, longerThan limit: Duration) -> Set<NodeID>? {
+        let moment = monotonicNow()
+        return liveness.map { liveness in nodes.filter { liveness.silence(of: $0, at: moment) > limit } }
     }
 
     /// When a node last asked for its lease; nil when this member does not lead.
-    package func lastContact(with node: NodeID) -> ContinuousClock.Instant? { liveness?.lastContact(with: node) }
+    private func lastContact(with node: NodeID) -> ContinuousClock.Instant? { liveness?.lastContact(with: node) }
 
     /// The last lease requests of several nodes; empty if this member does not lead.
     package func lastContacts(with nodes: Set<NodeID>) -> [NodeID: ContinuousClock.Instant] {

@@ -58,8 +58,8 @@ package struct Liveness: Sendable {
         func isBusy(_ record: JobRecord) -> Bool {
             record.state.mayHaveContainer && (record.state != .running || record.request != nil)
         }
-        let holders = Set(records.filter(isBusy).compactMap(\.node)).subtracting([node.node])
-        let silent = holders.isEmpty ? [] : await unreachableNodes(among: holders)
+        let holders = Set(records.filter(isBusy).compactMap(\.node))
+        let silent = await silentNodes(among: holders, longerThan: unreachableAfter)
         var reasons: [JobID: String] = [:]
         for record in records {
             guard isBusy(record), let holder = record.node, silent.contains(holder) else { continue }
@@ -69,18 +69,8 @@ package struct Liveness: Sendable {
     }
 
     /// The suspect nodes, other than this one, that run these jobs.
-    ///
-    /// The leader judges by its own contacts, and other agents by gossip.
     func suspects(holding records: [JobRecord]) async -> Set<NodeID> {
-        var suspects: Set<NodeID> = []
-        let holders = Set(records.compactMap(\.node)).subtracting([node.node])
-        for holder in holders {
-            guard let isRenewingLease = await leader?.isRenewingLease(holder) else {
-                return await gossip?.suspects().intersection(holders) ?? []
-            }
-            if !isRenewingLease { suspects.insert(holder) }
-        }
-        return suspects
+        await silentNodes(among: Set(records.compactMap(\.node)), longerThan: Leadership.silenceLimit)
     }
 
     /// A message if this agent has heard no leader for longer than an election takes; otherwise nil.
@@ -90,25 +80,22 @@ package struct Liveness: Sendable {
         return "The cluster has lost its quorum, or node \(node.node) is cut off from it; see `godwit status`."
     }
 
-    /// The unreachable nodes among these; the leader judges by its own contacts, and other agents by gossip.
-    private func unreachableNodes(among holders: Set<NodeID>) async -> Set<NodeID> {
-        let contacts = await leader?.lastContacts(with: holders) ?? [:]
-        guard !contacts.isEmpty else { return await gossip?.suspects().intersection(holders) ?? [] }
-        let moment = replica.clock()
-        return holders.filter { holder in contacts[holder].map { isUnreachable(since: $0, at: moment) } ?? false }
-    }
-
-    /// Whether the last contact is older than half the partition timeout.
-    ///
-    /// When the full timeout has passed, a node that is cut off freezes its jobs.
-    private func isUnreachable(since contact: ContinuousClock.Instant, at moment: ContinuousClock.Instant) -> Bool {
-        contact.duration(to: moment) > fencing.partitionTimeout / 2
-    }
-
-    /// Whether the leader considers the node unreachable; always false on other agents.
+    /// Whether a request should not wait for the node.
     func isUnreachable(_ holder: NodeID) async -> Bool {
-        guard holder != node.node, let contact = await leader?.lastContact(with: holder) else { return false }
-        return isUnreachable(since: contact, at: replica.clock())
+        await !silentNodes(among: [holder], longerThan: unreachableAfter).isEmpty
+    }
+
+    /// When the full partition timeout has passed, a node that is cut off freezes its jobs.
+    private var unreachableAfter: Duration { fencing.partitionTimeout / 2 }
+
+    /// The other nodes among these that do not answer.
+    ///
+    /// The leader measures their silence by their lease requests. Other agents go by the suspicions of gossip.
+    private func silentNodes(among nodes: Set<NodeID>, longerThan limit: Duration) async -> Set<NodeID> {
+        let others = nodes.subtracting([node.node])
+        guard !others.isEmpty else { return [] }
+        if let silent = await leader?.silentNodes(among: others, longerThan: limit) { return silent }
+        return await gossip?.suspects().intersection(others) ?? []
     }
 
     /// A message for each job whose state is unknown because of a partition.
