@@ -1,3 +1,4 @@
+import Foundation
 import JobModel
 import Storage
 import Testing
@@ -15,6 +16,8 @@ import Testing
             var job = ArchivedJob(number: number, id: id(number))
             (job.name, job.submission) = ("n\(number % 2)", "key\(number)")
             (job.submitted, job.ended) = (Timestamp(rawValue: -Int64(number)), Timestamp(rawValue: Int64(number)))
+            // A label or a variable can hold any text.
+            job.record = Data(#"{"labels":{"submitter":"user3"},"submitter":"user\#(number)"}"#.utf8)
             if number == 2 { job.state = .failed }
             if number == 6 { job.array = id(1) } else { job.jobNumber = 100 - Int(number) }
             return job
@@ -23,7 +26,8 @@ import Testing
         for _ in 0..<2 { try await store.commit(batch) }
         let archive = store.archive
         let queries: [(ArchiveQuery, [UInt64])] = [
-            (.id(id(6)), [6]), (.id(id(4)), []), (.name("n1"), [1, 3]), (.name("n1", containing: "absent"), []),
+            (.id(id(6)), [6]), (.id(id(4)), []), (.name("n1"), [1, 3]),
+            (.name("n1", owner: UserID(rawValue: "user3")), [3]), (.name("n1", owner: UserID(rawValue: "user")), []),
             (.idPrefix("i"), [1, 2]),
             (.idPrefix("h"), []),
             (.submission("key7"), [7]), (.numbers(3..<7), [3, 6]),

@@ -125,12 +125,9 @@ extension Replica {
 
     /// The newest archived job of a name.
     private func archived(_ qualifiedName: QualifiedName, for viewer: Visibility) async throws -> JobRecord? {
-        // Match the owner in the record's JSON. The archive has no owner column, because release 0.4.0 could not write
-        // to a table with that extra column.
-        let owner = qualifiedName.owner.map { #""submitter":"\#($0)""# } ?? ""
         let limit = viewer.isPrivate && qualifiedName.owner == nil ? Self.candidateLimit : 1
-        let matches = try await archived(.name(qualifiedName.name, containing: owner), limit: limit)
-            .filter { viewer.includes($0) && qualifiedName.owner ?? $0.submitter == $0.submitter }
+        let matches = try await archived(.name(qualifiedName.name, owner: qualifiedName.owner), limit: limit)
+            .filter(viewer.includes)
         try qualifiedName.requireOneOwner(among: matches.map(\.submitter))
         return matches.first
     }

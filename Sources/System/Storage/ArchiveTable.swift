@@ -33,6 +33,9 @@ struct ArchiveTable: JobArchive {
         CREATE TABLE IF NOT EXISTS archiveSettled (first INTEGER PRIMARY KEY, beyond INTEGER NOT NULL);
         """
 
+    /// A job's owner; the last release, to which a node can go back during an upgrade, fails on a further column.
+    private static let owner = "json_extract(CAST(record AS TEXT), '$.submitter')"
+
     static func write(_ batch: StateBatch, to database: Database) throws {
         guard !batch.archived.isEmpty || !batch.syncedRanges.isEmpty else { return }
         for job in batch.archived {
@@ -81,11 +84,11 @@ struct ArchiveTable: JobArchive {
             let (condition, values): (String, [Database.Value]) =
                 switch query {
                 case .id(let id): ("id = ?", [.text(id.rawValue)])
-                case .name(let name, ""): ("name = ? ORDER BY submitted DESC, number DESC", [.text(name)])
-                case .name(let name, let part):
+                case .name(let name, nil): ("name = ? ORDER BY submitted DESC, number DESC", [.text(name)])
+                case .name(let name, let owner?):
                     (
-                        "name = ? AND instr(record, ?) ORDER BY submitted DESC, number DESC",
-                        [.text(name), .bytes(Array(part.utf8))]
+                        "name = ? AND \(Self.owner) = ? ORDER BY submitted DESC, number DESC",
+                        [.text(name), .text(owner.rawValue)]
                     )
                 // Exclude tasks, whose IDs begin with that of their array.
                 case .idPrefix(let text):

@@ -33,8 +33,8 @@ package struct ArchivedJob: Sendable, Codable, Equatable {
 /// A filter for archived jobs.
 package enum ArchiveQuery: Sendable {
     case id(JobID)
-    /// Jobs with a name, newest first; `containing` is text that their record must have.
-    case name(String, containing: String = "")
+    /// Jobs with a name, newest first; nil is any owner.
+    case name(String, owner: UserID? = nil)
     case idPrefix(String)
     case submission(String)
     /// Jobs up to a job number, in descending order.

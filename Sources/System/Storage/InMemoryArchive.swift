@@ -8,6 +8,11 @@ final class InMemoryArchive: JobArchive {
 
     private var all: [ArchivedJob] { contents.withLock { $0.jobs.values.sorted { $0.number < $1.number } } }
 
+    private static func owner(of job: ArchivedJob) -> UserID? {
+        struct Record: Decodable { let submitter: UserID }
+        return try? StateCoding.decode(Record.self, from: Array(job.record)).submitter
+    }
+
     func write(_ batch: StateBatch) {
         contents.withLock { contents in
             for job in batch.archived { contents.jobs[job.id] = job }
@@ -22,11 +27,9 @@ final class InMemoryArchive: JobArchive {
         let found =
             switch query {
             case .id(let id): all.filter { $0.id == id }
-            case .name(let name, let part):
-                all.reversed().filter {
-                    $0.name == name && (part.isEmpty || Array($0.record).contains(Array(part.utf8)))
-                }
-                .sorted { $0.submitted > $1.submitted }
+            case .name(let name, let owner):
+                all.reversed().filter { $0.name == name && (owner == nil || Self.owner(of: $0) == owner) }
+                    .sorted { $0.submitted > $1.submitted }
             case .idPrefix(let text):
                 all.filter { $0.id.rawValue.hasPrefix(text) && !$0.id.rawValue.contains("-") }.sorted { $0.id < $1.id }
             case .submission(let text): all.filter { $0.submission == text }
