@@ -383,7 +383,7 @@ let layers: [[Target]] = [
                 "ClusterSim",
                 [
                     "WireFormat", "JobModel", "MachineRules", "ClusterState", "QoS", "Checkpointing", "Queueing",
-                    "Elasticity", "Placement", "SWIM", "Raft", "Overlay",
+                    "Elasticity", "Placement", "ServicePlanning", "FunctionPlanning", "SWIM", "Raft", "Overlay",
                 ]
             ),
             program(

@@ -336,10 +336,10 @@ final class Bench: Sendable {
 
     /// Takes a checkpoint that lets the job run on, and waits for it.
     func checkpoint(_ id: JobID, stops: Bool = false) async throws {
-        let before = try await job(id).lastGeneration
+        let before = try await job(id).checkpoints.lastGeneration
         try await propose(.checkpoint(.requestCheckpoint(job: id, stops: stops, by: Self.user, time: time.now)))
         try await until(id, "a checkpoint is there") { record in
-            record.catalog.contains { $0.generation > before && $0.state == .complete }
+            record.checkpoints.catalog.contains { $0.generation > before && $0.state == .complete }
                 && record.state == (stops ? .suspended : .running)
         }
         await quiet()

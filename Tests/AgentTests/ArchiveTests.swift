@@ -93,12 +93,46 @@ struct ArchiveTests {
         await bench.stop()
     }
 
-    @Test func `A large state is packed, and read back whole`() async throws {
+    @Test(arguments: [StateVersion.lastRelease, StateVersion.newest])
+    func `A large state is packed, and read back whole`(format: Int) async throws {
         var state = ClusterState()
+        let node = NodeRegistration(
+            node: NodeID(rawValue: "n1"),
+            member: 1,
+            site: SiteID(rawValue: "north"),
+            address: "n1:7420",
+            vcpus: 1,
+            memory: .gibibytes(1),
+            speaks: format,
+            time: .epoch
+        )
+        _ = state.apply(.node(.registerNode(node)))
         for command in commands(count: 400, Bench()) + [.job(.archive)] { _ = state.apply(command) }
+        try #require(state.version == format)
         let bytes = try await state.snapshot()
         let isSame = try ClusterState(snapshot: bytes) == state
-        #expect(isSame && bytes.count < 100 * state.jobCount)
+        #expect(isSame)
+        #expect(bytes.count < 100 * state.jobCount)
+        // Agents of the last release read a plain list of jobs.
+        var parts = try #require(PackedParts(reading: bytes))
+        _ = try parts.nextPart()
+        let firstJobs = try parts.nextPart()
+        #expect(((try? firstJobs?.decode([JobRecord].self)) != nil) == (format == StateVersion.lastRelease))
+    }
+
+    @Test func `A snapshot stores equal specifications once, and keeps the bytes of each path`() throws {
+        let paths = ["/caf\u{e9}", "/cafe\u{301}", "/caf\u{e9}", "/cafe\u{301}"]
+        let jobs = paths.enumerated().map { number, path in
+            var specification = Bench.specification("j\(number)")
+            specification.mounts = [.init(source: path, target: "/data", isReadOnly: true)]
+            let id = JobID(rawValue: "id\(number)")
+            return JobRecord(Submission(id: id, specification: specification, submitter: Bench.user, time: .epoch))
+        }
+        let bytes = try StateCoding.encode(JobBatch(jobs: jobs))
+        #expect(String(decoding: bytes, as: UTF8.self).ranges(of: "/data").count == 2)
+        let read = try StateCoding.decode(JobBatch.self, from: bytes).jobs
+        #expect(read == jobs)
+        #expect(read.map { Array($0.specification.mounts[0].source.utf8) } == paths.map { Array($0.utf8) })
     }
 
     @Test(arguments: [[1000, 200_000, 200_000], [50, 200_000, 50], [50, 70, 70], [200_000, 1000, 200_000]])

@@ -95,7 +95,7 @@ struct NodeRightsTests {
             let job = try await rights.leader.submit("theirs", replicas: 0, on: rights.leader.node)
             try await ClusterBench.until { await rights.leader.replica.state.job(job)?.state == .running }
             _ = try await rights.leader.ask(.jobCheckpoint, .with { $0.job = .named("theirs") })
-            let digest = await rights.leader.replica.state.job(job)?.newestGoodCheckpoint?.seal?.digest ?? ""
+            let digest = await rights.leader.replica.state.job(job)?.checkpoints.newestGood?.seal?.digest ?? ""
             let request = WireCopyFetchRequest.with {
                 ($0.job, $0.generation, $0.indexSha256) = (job.rawValue, 1, digest)
             }

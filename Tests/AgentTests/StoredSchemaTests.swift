@@ -82,7 +82,10 @@ struct StoredSchemaTests {
         let lost = recorded.subtracting(read).sorted()
         #expect(lost == [], "These are no longer read. Keep a stored name with CodingKeys or a raw value.")
         let new = read.subtracting(recorded).sorted()
-        #expect(new == [], "Record these with GODWIT_RECORD=1. A new key of an existing type must be optional.")
+        #expect(
+            new == [],
+            "Record these with GODWIT_RECORD=1. A new key of an existing type must be @OmitEmpty or optional."
+        )
     }
 
     private struct Example: Decodable {

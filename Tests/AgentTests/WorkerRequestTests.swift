@@ -203,7 +203,7 @@ struct WorkerRequestTests {
             resize.job = logs.job
             resize.vcpus = 1
             #expect(try await other.ask(.jobResize, resize).allocationVcpus == 1)
-            #expect(await worker.replica.state.job(id)?.pinnedAllocation == VCPUCount(1))
+            #expect(await worker.replica.state.job(id)?.resources.pinnedAllocation == VCPUCount(1))
 
             var limits = await leader.replica.state.limits
             limits.endedJobs = 1

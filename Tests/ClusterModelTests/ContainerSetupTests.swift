@@ -18,7 +18,7 @@ struct ContainerSetupTests {
         let setup = job.container
         #expect(job.hostname == "Db_1.lab" && job.standalone.name == "a" && setup.sharedMemory == .gibibytes(2))
         #expect(setup.stopSignal == 2 && job.stopGrace == .seconds(60) && setup.capabilities == ["CHOWN", "IPC_LOCK"])
-        #expect(setup.ulimits?.map { [$0.soft, $0.hard] } == [[.max, .max], [512, 512], [1 << 20, .max]])
+        #expect(setup.ulimits.map { [$0.soft, $0.hard] } == [[.max, .max], [512, 512], [1 << 20, .max]])
         #expect(setup.capability(refusedBy: []) == "IPC_LOCK")
         #expect(setup.capability(refusedBy: LinuxCapability.labels(allowing: ["BPF", "IPC_LOCK"])) == nil)
         #expect(try parse(job.document) == job)

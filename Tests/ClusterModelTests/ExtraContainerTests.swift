@@ -38,7 +38,7 @@ struct ExtraContainerTests {
 
         let main = job.mainContainerOnly
         #expect(main.files.secretNames == ["main"])
-        #expect(main.files.inputs?.map(\.source) == [.text("main")])
+        #expect(main.files.inputs.map(\.source) == [.text("main")])
         #expect(main.mounts.isEmpty)
         #expect(main.volumes.isEmpty)
 

@@ -82,7 +82,7 @@ struct FlowTests {
             ]
             do {
                 let jobs = try Workflow(document.node, folder: "/", now: .epoch)?.jobs ?? []
-                return jobs.map { "\($0.name)<\($0.after?[0].job ?? "")" }.joined(separator: " ")
+                return jobs.map { "\($0.name)<\($0.after.first?.job ?? "")" }.joined(separator: " ")
             } catch { return error.description }
         }
         let cases: [(Sketch, String)] = [

@@ -71,7 +71,7 @@ struct FunctionFileTests {
             FunctionCall(inputs: inputs, caller: UserID(rawValue: "bo")),
             parameters: ["LEAST": "1"]
         )
-        #expect(direct.files.trigger == nil && direct.files.output == nil && direct.files.samples == nil)
+        #expect(direct.files.trigger == nil && direct.files.output == nil && direct.files.samples.isEmpty)
         #expect(direct.environment.map(\.value) == ["1", "small"] && direct.sensitiveFields == ["Ada Lovelace.png"])
         #expect(function.call(repeating: direct) == direct)
         #expect(function.call(FunctionCall(inputs: inputs)).files.output == function.files.output)

@@ -31,8 +31,8 @@ struct JobFilesTests {
     @Test func keysAreReadAndWrittenBack() throws {
         let job = try parse(Self.whole.node)
         #expect(job.files.secretNames == ["db", "hub", "key", "s3", "web", "word"])
-        #expect(job.files.secrets?.map(\.target) == ["/run/secrets/word", nil, "/key"])
-        #expect(job.files.inputs?.first?.source == .upload(path: "/home/ada/tool"))
+        #expect(job.files.secrets.map(\.target) == ["/run/secrets/word", nil, "/key"])
+        #expect(job.files.inputs.first?.source == .upload(path: "/home/ada/tool"))
         #expect(job.files.output?.destination.appending("3").description == "s3://bucket/out/3")
         #expect(job.files.output?.paths == ["/work", "/r/*.csv"])
         #expect(job.files.output?.requiredPaths == ["/work"])
@@ -79,7 +79,7 @@ struct JobFilesTests {
         }
         #expect(job.missingAttachment == nil && job.files.uploadDigests.count == 3)
         #expect(job.environment.map(\.value) == ["own", "/home/ada/two.env"])
-        #expect(job.files.inputs?.prefix(2).map { [$0.unpacks, $0.isExecutable] } == [[false, true], [true, false]])
+        #expect(job.files.inputs.prefix(2).map { [$0.unpacks, $0.isExecutable] } == [[false, true], [true, false]])
         #expect(try parse(job.document) == job, "a restart needs nothing of the submitting machine")
     }
 

@@ -212,7 +212,7 @@ struct JobKeyTests {
         let plain: Sketch = ["name": "a", "batchScript": "job.sh", "files": [["text": "1", "to": "in/a"]]]
         let job = try #require(parse(plain))
         #expect(job.isMirrored && job.requiredVersion == 10 && job.pathsOnNode.isEmpty)
-        #expect(job.files.inputs?.map(\.target) == ["/in/a", JobSpecification.batchScriptPath])
+        #expect(job.files.inputs.map(\.target) == ["/in/a", JobSpecification.batchScriptPath])
         let refused: [Sketch] = [
             plain.with("image", "/i"), plain.with("resources", ["cpus": 2]), plain.with("command", ["a"]),
             plain.with("batchScript", "echo a\necho b"), plain.with("files", [["text": "1", "to": "../a"]]),

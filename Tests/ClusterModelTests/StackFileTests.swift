@@ -23,7 +23,7 @@ struct StackFileTests {
         let members = try parse(Self.shop).members
         #expect(members.map(\.name) == ["db", "migrate", "web"])
         #expect(members.map(\.after) == [[], ["db"], ["migrate", "db"]])
-        #expect(members[2].specification.after?.map(\.job) == ["other"])
+        #expect(members[2].specification.after.map(\.job) == ["other"])
         #expect(members[1].specification.network != nil)
     }
 

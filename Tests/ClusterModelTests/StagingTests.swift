@@ -30,7 +30,7 @@ struct StagingTests {
     }
 
     @Test func noMatchLeadsOutOfItsDestination() throws {
-        let output = try #require(try parse(Self.whole).files.stageOut?.last)
+        let output = try #require(try parse(Self.whole).files.stageOut.last)
         #expect(output.names(for: "/out/x1/a") == ["1", "a"])
         #expect(output.names(for: "/out/x..") == nil && output.names(for: "/out/x") == nil)
     }

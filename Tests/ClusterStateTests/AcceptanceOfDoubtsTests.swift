@@ -39,7 +39,7 @@ struct AcceptanceOfDoubtsTests {
             .checkpoint(.continueJob(Continuation(job: bench.job.id, by: Bench.user, time: Bench.at(39))))
         )
         bench.apply(.accept())
-        #expect(bench.job.resumption?.generation == bench.job.lastGeneration)
+        #expect(bench.job.checkpoints.resumption?.generation == bench.job.checkpoints.lastGeneration)
         bench.begin(at: 41)
         bench.apply(.report(at: 42))
         bench.started(at: 43)

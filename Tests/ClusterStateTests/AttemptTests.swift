@@ -62,13 +62,13 @@ struct AttemptTests {
         var bench = Self.writing()
         bench.checkpoint(at: 10)
         bench.apply(Self.kill(at: 12))
-        #expect(bench.job.oomKillReported != nil)
+        #expect(bench.job.result.oomKillReported != nil)
         bench.exited(.lost, at: 13)
         bench.begin(at: 14)
         bench.started(at: 15)
-        #expect(bench.job.oomKillReported == nil)
+        #expect(bench.job.result.oomKillReported == nil)
         // The lost node reports the kill once more when it returns.
         bench.apply(Self.kill(at: 12))
-        #expect(bench.job.oomKillReported == nil)
+        #expect(bench.job.result.oomKillReported == nil)
     }
 }

@@ -4,7 +4,7 @@ import Testing
 
 struct CheckpointTests {
     private func generations(_ bench: Bench, _ state: CatalogEntry.State) -> [UInt32] {
-        bench.job.catalog.filter { $0.state == state }.map(\.generation.rawValue)
+        bench.job.checkpoints.catalog.filter { $0.state == state }.map(\.generation.rawValue)
     }
 
     @Test func theNewestGenerationsAreKept() {
@@ -44,7 +44,7 @@ struct CheckpointTests {
                 .checkpoint(
                     .checkpointFailed(
                         job: Bench.id(1),
-                        generation: bench.job.lastGeneration,
+                        generation: bench.job.checkpoints.lastGeneration,
                         reason: "CRIU is missing",
                         isInterrupted: isInterrupted,
                         time: Bench.at(seconds)
@@ -81,14 +81,14 @@ struct CheckpointTests {
         bench.checkpoint(at: 10, consumed: .seconds(8))
         bench.exited(.lost, consumed: .seconds(11), at: 100)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.ledger.total == .seconds(8))
-        #expect(bench.job.lost == .seconds(3))
+        #expect(bench.job.progress.ledger.total == .seconds(8))
+        #expect(bench.job.progress.lost == .seconds(3))
         bench.begin(at: 101)
         #expect(bench.job.task == .restore(Incarnation(rawValue: 2), from: CheckpointGeneration(rawValue: 2)))
         bench.started(at: 102)
         #expect(bench.job.state == .running)
         #expect(bench.kinds().suffix(2) == [.restarted, .restored])
-        #expect(bench.job.retriesUsed == 0)
+        #expect(bench.job.attempts.retriesUsed == 0)
     }
 
     @Test func aDamagedGenerationFallsBackToThePreviousOne() {
@@ -106,8 +106,8 @@ struct CheckpointTests {
             time: Bench.at(102)
         )
         bench.apply(.checkpoint(.restoreFailed(failure)))
-        #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
-        #expect(bench.job.ledger.total == .seconds(3))
+        #expect(bench.job.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 1))
+        #expect(bench.job.progress.ledger.total == .seconds(3))
         #expect(generations(bench, .damaged) == [2])
         #expect(bench.job.message.contains("pages-1 does not match its checksum"))
         bench.begin(at: 103)
@@ -121,9 +121,9 @@ struct CheckpointTests {
         )
         bench.apply(.checkpoint(.restoreFailed(second)))
         // An undamaged checkpoint may be restorable later, so only the job's owner may give it up.
-        #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
-        #expect(bench.job.state == .queued && bench.job.notBefore == Bench.at(106))
-        #expect(bench.job.ledger.total == .seconds(3))
+        #expect(bench.job.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 1))
+        #expect(bench.job.state == .queued && bench.job.attempts.notBefore == Bench.at(106))
+        #expect(bench.job.progress.ledger.total == .seconds(3))
         #expect(
             bench.job.message
                 == "Waits to resume from checkpoint 1. Checkpoint 1 could not be restored: criu failed. It is retried automatically, at least "
@@ -139,7 +139,7 @@ struct CheckpointTests {
         var (tried, pauses, moment): ([UInt32], [Double], Double) = ([], [], 101)
         for _ in 1...8 {
             bench.begin(at: moment)
-            let generation = bench.job.resumption?.generation ?? .beginning
+            let generation = bench.job.checkpoints.resumption?.generation ?? .beginning
             tried.append(generation.rawValue)
             let failure = RestoreFailure(
                 job: Bench.id(1),
@@ -150,13 +150,13 @@ struct CheckpointTests {
                 time: Bench.at(moment)
             )
             bench.apply(.checkpoint(.restoreFailed(failure)))
-            let next = bench.job.notBefore.map { ($0 - Bench.start).inSeconds } ?? moment
+            let next = bench.job.attempts.notBefore.map { ($0 - Bench.start).inSeconds } ?? moment
             pauses.append(next - moment)
             moment = next
         }
         #expect(tried == [2, 1, 2, 1, 2, 1, 2, 1])
         #expect(pauses == [0, 2, 0, 4, 0, 8, 0, 16])
-        #expect(bench.job.ledger.total == .seconds(8) && bench.job.lost == .zero)
+        #expect(bench.job.progress.ledger.total == .seconds(8) && bench.job.progress.lost == .zero)
         #expect(bench.kinds().count { $0 == .warned } == 2, "once for each of them")
     }
 
@@ -175,7 +175,7 @@ struct CheckpointTests {
                 )
             )
         )
-        #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
+        #expect(bench.job.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 1))
     }
 
     @Test func aCheckpointThatStopsSuspendsAndRestoreContinues() {
@@ -197,8 +197,8 @@ struct CheckpointTests {
             )
         )
         #expect(bench.job.state == .suspended)
-        #expect(bench.job.ledger.total == .seconds(4))
-        #expect(bench.job.lost == .zero)
+        #expect(bench.job.progress.ledger.total == .seconds(4))
+        #expect(bench.job.progress.lost == .zero)
         #expect(bench.job.task == .none)
         #expect(bench.job.message.contains("godwit job restore job"))
         bench.apply(.checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(20))))
@@ -220,7 +220,7 @@ struct CheckpointTests {
             .checkpoint(
                 .checkpointFailed(
                     job: Bench.id(1),
-                    generation: bench.job.lastGeneration,
+                    generation: bench.job.checkpoints.lastGeneration,
                     reason: "no space is left.",
                     isInterrupted: false,
                     time: Bench.at(101)
@@ -228,7 +228,7 @@ struct CheckpointTests {
             )
         )
         #expect(bench.job.state == .queued)
-        #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
+        #expect(bench.job.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 1))
         #expect(bench.job.request == nil)
     }
 
@@ -338,7 +338,7 @@ struct CheckpointTests {
     // MARK: Blocked restores
 
     private func obstructed(_ bench: inout Bench, at seconds: Double, _ reason: String = "Port 7 is taken.") {
-        let resumption = bench.job.resumption?.generation ?? .beginning
+        let resumption = bench.job.checkpoints.resumption?.generation ?? .beginning
         let failure = RestoreFailure(
             job: Bench.id(1),
             incarnation: bench.job.incarnation,
@@ -363,7 +363,7 @@ struct CheckpointTests {
             #expect(bench.job.state == .restoring)
             obstructed(&bench, at: moment)
             #expect(bench.job.state == .queued)
-            let next = bench.job.notBefore ?? .epoch
+            let next = bench.job.attempts.notBefore ?? .epoch
             #expect(
                 bench.refusal(.job(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(moment))))?.code
                     == .conflict
@@ -372,8 +372,8 @@ struct CheckpointTests {
             moment += pauses.last ?? 0
         }
         #expect(pauses == [2, 4, 8, 16, 32, 60, 60])
-        #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 2))
-        #expect(bench.job.ledger.total == .seconds(8))
+        #expect(bench.job.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 2))
+        #expect(bench.job.progress.ledger.total == .seconds(8))
         #expect(generations(bench, .complete) == [1, 2])
         #expect(
             bench.job.message
@@ -387,15 +387,18 @@ struct CheckpointTests {
         bench.apply(
             .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
         )
-        #expect(bench.job.notBefore == nil && bench.job.restoreRetry == nil, "who asks does not wait")
-        #expect(bench.job.resumption?.origin == .recovery, "if this try fails, others follow as before")
+        #expect(
+            bench.job.attempts.notBefore == nil && bench.job.checkpoints.restoreRetry == nil,
+            "who asks does not wait"
+        )
+        #expect(bench.job.checkpoints.resumption?.origin == .recovery, "if this try fails, others follow as before")
         bench.begin(at: moment + 1)
         // A request during the restore is accepted and changes nothing.
         bench.apply(
             .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(moment + 1)))
         )
         bench.started(at: moment + 2)
-        #expect(bench.job.state == .running && bench.job.ledger.total == .seconds(8))
+        #expect(bench.job.state == .running && bench.job.progress.ledger.total == .seconds(8))
     }
 
     @Test func blockersThatDifferOnlyInNumbersAreRecordedOnce() {
@@ -434,7 +437,7 @@ struct CheckpointTests {
         bench.begin(at: 102)
         obstructed(&bench, at: 103)
         bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .zero, by: Bench.user, time: Bench.at(104))))
-        #expect(bench.job.state == .cancelled && bench.job.restoreRetry == nil)
+        #expect(bench.job.state == .cancelled && bench.job.checkpoints.restoreRetry == nil)
     }
 
     @Test func aNewRestoreRequestRetriesAllCheckpoints() {
@@ -464,7 +467,7 @@ struct CheckpointTests {
         bench.apply(
             .checkpoint(.requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(104)))
         )
-        #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
+        #expect(bench.job.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 1))
     }
 
     @Test(arguments: [JobState.running, .queued])
@@ -485,8 +488,8 @@ struct CheckpointTests {
         if state == .running {
             bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(5), at: 201)
         }
-        #expect(bench.job.state == .queued && bench.job.resumption == nil)
-        #expect(bench.job.ledger.total == .zero && bench.job.lost == .seconds(5))
+        #expect(bench.job.state == .queued && bench.job.checkpoints.resumption == nil)
+        #expect(bench.job.progress.ledger.total == .zero && bench.job.progress.lost == .seconds(5))
         #expect(generations(bench, .complete).isEmpty, "none of them may come back by itself")
         bench.begin(at: 202)
         #expect(bench.job.task == .start(Incarnation(rawValue: 2)))

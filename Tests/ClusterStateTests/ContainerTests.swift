@@ -10,8 +10,8 @@ struct ContainerTests {
         bench.exited(.exited(code: 0), consumed: .seconds(7), at: 30)
         #expect(bench.job.state == .completed)
         #expect(bench.job.ended == Bench.at(30))
-        #expect(bench.job.ledger.total == .seconds(7))
-        #expect(bench.job.metDeadline == true)
+        #expect(bench.job.progress.ledger.total == .seconds(7))
+        #expect(bench.job.progress.metDeadline == true)
         #expect(bench.kinds() == [.admitted, .started, .completed, .deadlineMet])
         #expect(bench.decisions.last?.sentence == "The job was done 30 s before the deadline.")
         #expect(bench.job.task == .none)
@@ -24,7 +24,7 @@ struct ContainerTests {
         bench.apply(.job(.note([missed])))
         bench.exited(.exited(code: 0), at: 90)
         #expect(bench.kinds().count { $0 == .deadlineMissed } == 1)
-        #expect(bench.job.metDeadline == false)
+        #expect(bench.job.progress.metDeadline == false)
     }
 
     @Test func grantedCPUTimeMeetsTheObjectiveWhileTheJobRunsOn() {
@@ -41,7 +41,7 @@ struct ContainerTests {
         let stale = LedgerReading(job: Bench.id(1), incarnation: Incarnation(rawValue: 7), consumed: .seconds(11))
         let gone = LedgerReading(job: Bench.id(9), incarnation: Incarnation(rawValue: 1), consumed: .seconds(11))
         bench.apply(.job(.ledger(readings: [stale, gone], time: Bench.at(20))))
-        #expect(bench.job.ledger.total == .zero)
+        #expect(bench.job.progress.ledger.total == .zero)
     }
 
     @Test func reportsAboutAnEarlierIncarnationAreStale() {
@@ -68,14 +68,14 @@ struct ContainerTests {
         }
         bench.exited(.exited(code: 3), consumed: .seconds(2), at: 10)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.notBefore == Bench.at(14))
-        #expect(bench.job.ledger.total == .zero)
-        #expect(bench.job.lost == .seconds(2))
+        #expect(bench.job.attempts.notBefore == Bench.at(14))
+        #expect(bench.job.progress.ledger.total == .zero)
+        #expect(bench.job.progress.lost == .seconds(2))
         #expect(bench.refusal(.job(.begin(job: Bench.id(1), node: Bench.node, time: Bench.at(13))))?.code == .conflict)
         bench.begin(at: 14)
         bench.started(at: 15)
         bench.exited(.exited(code: 3), at: 20)
-        #expect(bench.job.notBefore == Bench.at(28))
+        #expect(bench.job.attempts.notBefore == Bench.at(28))
         bench.begin(at: 28)
         bench.started(at: 28)
         bench.exited(.exited(code: 3), at: 29)
@@ -93,18 +93,18 @@ struct ContainerTests {
         bench.exited(.exited(code: 0), consumed: .seconds(6), at: 12)
         #expect(bench.job.state == .starting)
         #expect(bench.job.task == .start(Incarnation(rawValue: 2)))
-        #expect(bench.job.completedIterations == 1)
+        #expect(bench.job.progress.completedIterations == 1)
         #expect(
-            bench.job.measuredIterations == [
+            bench.job.progress.measuredIterations == [
                 IterationMeasurement(index: 1, duration: .seconds(10), consumed: .seconds(6), vcpus: 0.6)
             ]
         )
         // A checkpoint of an iteration that is over can never be restored.
-        #expect(bench.job.goodCheckpoints.isEmpty)
+        #expect(bench.job.checkpoints.good.isEmpty)
         bench.started(at: 13)
         bench.exited(.exited(code: 0), consumed: .seconds(4), at: 23)
         #expect(bench.job.state == .completed)
-        #expect(bench.job.ledger.total == .seconds(10))
+        #expect(bench.job.progress.ledger.total == .seconds(10))
         #expect(bench.kinds().suffix(3) == [.iterationCompleted, .completed, .deadlineMet])
     }
 
@@ -117,9 +117,9 @@ struct ContainerTests {
         bench.exited(.exited(code: 0), consumed: .seconds(6), at: 12)
         bench.started(at: 13)
         bench.exited(.exited(code: 1), consumed: .seconds(3), at: 15)
-        #expect(bench.job.completedIterations == 1)
-        #expect(bench.job.ledger.total == .seconds(6))
-        #expect(bench.job.lost == .seconds(3))
+        #expect(bench.job.progress.completedIterations == 1)
+        #expect(bench.job.progress.ledger.total == .seconds(6))
+        #expect(bench.job.progress.lost == .seconds(3))
     }
 
     @Test func aCrashLoopFailsTheJob() {
@@ -128,7 +128,7 @@ struct ContainerTests {
         for loss in 1...JobRecord.crashLoopLimit + 1 {
             #expect(!bench.job.state.isFinal, "failed after \(loss - 1) losses")
             if loss > 1 {
-                seconds = max(seconds, ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds)
+                seconds = max(seconds, ((bench.job.attempts.notBefore ?? Bench.start) - Bench.start).inSeconds)
                 bench.begin(at: seconds)
                 bench.started(at: seconds)
             }
@@ -145,12 +145,12 @@ struct ContainerTests {
         var seconds = 10.0
         for _ in 1...2 * JobRecord.crashLoopLimit {
             bench.exited(.lost, at: seconds)
-            #expect(bench.job.state == .queued && bench.job.resumption != nil)
-            seconds = max(seconds, ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds)
+            #expect(bench.job.state == .queued && bench.job.checkpoints.resumption != nil)
+            seconds = max(seconds, ((bench.job.attempts.notBefore ?? Bench.start) - Bench.start).inSeconds)
             bench.begin(at: seconds)
             bench.started(at: seconds)
         }
-        #expect(bench.job.ledger.total == .seconds(3))
+        #expect(bench.job.progress.ledger.total == .seconds(3))
     }
 
     @Test func aFailedStartKeepsTheCompletedIterations() {
@@ -172,13 +172,16 @@ struct ContainerTests {
         var seconds = 11.0
         for _ in 1...3 {
             bench.exited(.notStarted(reason: "/data is not mounted"), at: seconds)
-            #expect(bench.job.state == .queued && bench.job.completedIterations == 1 && bench.job.retriesUsed == 0)
-            seconds = ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds
+            #expect(
+                bench.job.state == .queued && bench.job.progress.completedIterations == 1
+                    && bench.job.attempts.retriesUsed == 0
+            )
+            seconds = ((bench.job.attempts.notBefore ?? Bench.start) - Bench.start).inSeconds
             bench.begin(at: seconds)
         }
         #expect(seconds == 25, "the pauses grow")
         #expect(bench.kinds().count { $0 == .warned } == 1, "it is told once")
-        #expect(bench.job.ledger.total == .seconds(5))
+        #expect(bench.job.progress.ledger.total == .seconds(5))
     }
 
     @Test func aFailedStartIsRetriedIfTheJobHasRunBefore() {
@@ -187,14 +190,14 @@ struct ContainerTests {
         bench.exited(.lost, at: 10)
         bench.begin(at: 10)
         bench.exited(.notStarted(reason: "/data is not mounted"), at: 11)
-        #expect(bench.job.state == .queued && bench.job.notBefore == Bench.at(13))
+        #expect(bench.job.state == .queued && bench.job.attempts.notBefore == Bench.at(13))
         #expect(
             bench.job.message
                 == "Waits to start again. It could not be started: /data is not mounted. It is retried automatically, at least once a minute."
         )
         bench.begin(at: 13)
         bench.started(at: 13)
-        #expect(bench.job.state == .running && bench.job.restoreRetry == nil)
+        #expect(bench.job.state == .running && bench.job.checkpoints.restoreRetry == nil)
         // A job that has never run is probably misconfigured, so it does not wait.
         var new = Bench()
         new.submit(Bench.specification("job"))
@@ -213,8 +216,8 @@ struct ContainerTests {
                 bench.started(at: seconds)
             }
             bench.exited(.fenced, at: seconds)
-            #expect(bench.job.state == .queued && bench.job.retriesUsed == 0, "after fence \(fence)")
-            let next = max(seconds, ((bench.job.notBefore ?? Bench.start) - Bench.start).inSeconds)
+            #expect(bench.job.state == .queued && bench.job.attempts.retriesUsed == 0, "after fence \(fence)")
+            let next = max(seconds, ((bench.job.attempts.notBefore ?? Bench.start) - Bench.start).inSeconds)
             waits.append(next - seconds)
             seconds = next
         }
@@ -228,8 +231,8 @@ struct ContainerTests {
         bench.begin(at: 4)
         bench.started(at: 4)
         bench.exited(.lost, at: 100)
-        #expect(bench.job.crashLoopCount == 0)
-        #expect(bench.job.notBefore == nil)
+        #expect(bench.job.attempts.crashLoopCount == 0)
+        #expect(bench.job.attempts.notBefore == nil)
     }
 
     @Test(arguments: [JobSpecification.CheckpointRules.Recovery.restart, .fail])
@@ -238,8 +241,8 @@ struct ContainerTests {
         bench.checkpoint(at: 5)
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(8), at: 10)
         #expect(bench.job.state == (rule == .fail ? .failed : .queued))
-        #expect(bench.job.resumption == nil)
-        if rule == .restart { #expect(bench.job.lost == .seconds(8)) }
+        #expect(bench.job.checkpoints.resumption == nil)
+        if rule == .restart { #expect(bench.job.progress.lost == .seconds(8)) }
     }
 
     @Test func anAdoptedContainerIsKept() {
@@ -311,7 +314,7 @@ struct RequestTests {
         #expect(bench.job.task == .stop(Incarnation(rawValue: 1), grace: .seconds(1)))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(3), at: 7)
         #expect(bench.job.state == .cancelled)
-        #expect(bench.job.ledger.total == .seconds(3))
+        #expect(bench.job.progress.ledger.total == .seconds(3))
     }
 
     @Test func aCheckpointRequestSurvivesUntilItIsDone() {
@@ -326,7 +329,7 @@ struct RequestTests {
             .checkpoint(
                 .checkpointFailed(
                     job: Bench.id(1),
-                    generation: bench.job.lastGeneration,
+                    generation: bench.job.checkpoints.lastGeneration,
                     reason: "the agent restarted",
                     isInterrupted: true,
                     time: Bench.at(9)
@@ -337,7 +340,7 @@ struct RequestTests {
         bench.checkpoint(at: 10)
         #expect(bench.job.task == .run(Incarnation(rawValue: 1)))
         #expect(bench.job.request == nil)
-        #expect(bench.job.catalog.map(\.generation.rawValue) == [2])
+        #expect(bench.job.checkpoints.catalog.map(\.generation.rawValue) == [2])
     }
 
     @Test func aStoppingCheckpointRequestOverridesAPlainOne() {
@@ -364,11 +367,11 @@ struct RequestTests {
             time: Bench.at(5)
         )
         bench.apply(.job(.requestResize(resize)))
-        #expect(bench.job.allocation == 1.5)
+        #expect(bench.job.resources.allocation == 1.5)
         #expect(bench.job.cpuLimit == nil)
         #expect(bench.job.memoryLimit == .gibibytes(1))
         bench.apply(.job(.allocate(changes: [AllocationChange(job: Bench.id(1), allocation: 0.3)], time: Bench.at(6))))
-        #expect(bench.job.allocation == 1.5)
+        #expect(bench.job.resources.allocation == 1.5)
         resize = Resize(
             job: Bench.id(1),
             allocation: .release,
@@ -379,7 +382,7 @@ struct RequestTests {
         bench.apply(.job(.requestResize(resize)))
         #expect(bench.job.cpuLimit == 2)
         bench.apply(.job(.allocate(changes: [AllocationChange(job: Bench.id(1), allocation: 0.3)], time: Bench.at(8))))
-        #expect(bench.job.allocation == 0.3)
+        #expect(bench.job.resources.allocation == 0.3)
     }
 
     @Test func aResizedMemoryLimitCanBeReset() {

@@ -72,8 +72,8 @@ struct CopyTests {
         bench.reading(.seconds(58), at: 60)
         bench.lose(1, at: 100)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.resumption?.generation == generation)
-        #expect(bench.job.ledger.total == .seconds(50))
+        #expect(bench.job.checkpoints.resumption?.generation == generation)
+        #expect(bench.job.progress.ledger.total == .seconds(50))
         let story = try #require(bench.decisions.last { $0.kind == .restarted })
         #expect(
             story.sentence
@@ -109,7 +109,7 @@ struct CopyTests {
         bench.apply(decline(3, at: 90))
         let copies = try #require(bench.job.checkpoint(generation)?.copies)
         #expect(copies.declined == [Bench.nodeID(2), Bench.nodeID(3)] && copies.wanted == [])
-        #expect(copies.declines?.map(\.count) == [1, 2])
+        #expect(copies.declines.map(\.count) == [1, 2])
         #expect(copies.decline(of: Bench.nodeID(3))?.last == Bench.at(90))
         #expect(bench.decisions.count { $0.kind == .warned } == 2, "each of them is told of once")
         let stored = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(bench.state))
@@ -118,7 +118,7 @@ struct CopyTests {
         bench.held(generation, by: 3, at: 201)
         bench.held(generation, by: 2, at: 202)
         #expect(bench.job.checkpoint(generation)?.copies?.declined == [])
-        #expect(bench.job.checkpoint(generation)?.copies?.declines == nil)
+        #expect(bench.job.checkpoint(generation)?.copies?.declines.isEmpty != false)
     }
 
     @Test("declines without a time, from older states, are read")
@@ -156,13 +156,13 @@ struct CopyTests {
         bench.place(second, on: 2, at: 21)
         let third = bench.sealed(on: 1, at: 30)
         // The first is safe, the second is being copied, the third is the newest.
-        #expect(bench.job.goodCheckpoints.map(\.generation) == [first, second, third])
+        #expect(bench.job.checkpoints.good.map(\.generation) == [first, second, third])
         bench.held(second, by: 2, at: 32)
-        #expect(bench.job.goodCheckpoints.map(\.generation) == [second, third])
+        #expect(bench.job.checkpoints.good.map(\.generation) == [second, third])
         #expect(bench.job.checkpoint(first)?.state == .retiring)
         bench.place(third, on: 3, at: 33)
         bench.held(third, by: 3, at: 34)
-        #expect(bench.job.goodCheckpoints.map(\.generation) == [third])
+        #expect(bench.job.checkpoints.good.map(\.generation) == [third])
     }
 
     @Test("a retired generation is gone when each holder has deleted its files")
@@ -227,7 +227,7 @@ struct CopyTests {
         bench.held(generation, by: 2, at: 23)
         bench.apply(leave)
         #expect(bench.job.checkpoint(generation)?.holders == [Bench.nodeID(2)])
-        #expect(bench.job.resumption?.generation == generation)
+        #expect(bench.job.checkpoints.resumption?.generation == generation)
     }
 
     @Test("a drain takes the job to another node with its work")
@@ -237,8 +237,8 @@ struct CopyTests {
         bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(40))))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(31), at: 41)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.resumption?.generation == generation)
-        #expect(bench.job.ledger.total == .seconds(30))
+        #expect(bench.job.checkpoints.resumption?.generation == generation)
+        #expect(bench.job.progress.ledger.total == .seconds(30))
     }
 
     @Test("a drain that interrupts a restore keeps the checkpoint usable")
@@ -259,8 +259,8 @@ struct CopyTests {
         )
         bench.apply(.checkpoint(.restoreFailed(failure)))
         #expect(bench.job.state == .queued && bench.job.request == nil)
-        #expect(bench.job.resumption?.generation == generation)
-        #expect(bench.job.ledger.total == .seconds(30))
+        #expect(bench.job.checkpoints.resumption?.generation == generation)
+        #expect(bench.job.progress.ledger.total == .seconds(30))
     }
 
     @Test("a requested restore that a drain interrupts continues elsewhere")
@@ -277,8 +277,10 @@ struct CopyTests {
         bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: true, by: Bench.user, time: Bench.at(54))))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), at: 55)
         #expect(bench.job.state == .queued && bench.job.request == nil)
-        #expect(bench.job.resumption?.generation == first && bench.job.resumption?.origin == .named)
-        #expect(bench.job.ledger.total == .seconds(10))
+        #expect(
+            bench.job.checkpoints.resumption?.generation == first && bench.job.checkpoints.resumption?.origin == .named
+        )
+        #expect(bench.job.progress.ledger.total == .seconds(10))
     }
 
     @Test("a job that is evicted with a checkpoint resumes automatically, without loss")
@@ -295,8 +297,8 @@ struct CopyTests {
         #expect(stayed.job.task == .run(stayed.job.incarnation))
         let generation = bench.sealed(on: 1, consumed: .seconds(30), at: 21)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.resumption?.generation == generation)
-        #expect(bench.job.ledger.total == .seconds(30) && bench.job.lost == .zero)
+        #expect(bench.job.checkpoints.resumption?.generation == generation)
+        #expect(bench.job.progress.ledger.total == .seconds(30) && bench.job.progress.lost == .zero)
         #expect(
             bench.decisions.last?.sentence
                 == "It was stopped with checkpoint 1, because node n1 is being drained. It resumes from checkpoint 1, which is on node n1."
@@ -323,7 +325,7 @@ struct CopyTests {
         #expect(bench.refusal(yield) != nil, "it is asked once")
         let generation = bench.sealed(on: 1, consumed: .seconds(30), at: 21)
         #expect(bench.job.state == .queued && bench.job.request == nil)
-        #expect(bench.job.ledger.total == .seconds(30) && bench.job.lost == .zero)
+        #expect(bench.job.progress.ledger.total == .seconds(30) && bench.job.progress.lost == .zero)
         #expect(
             bench.decisions.last?.sentence
                 == "It was stopped with checkpoint 1, preempted by job \(Bench.id(9)). It resumes from checkpoint 1, which is on node n1."
@@ -354,7 +356,7 @@ struct CopyTests {
             .checkpoint(
                 .checkpointFailed(
                     job: Bench.id(1),
-                    generation: bench.job.lastGeneration,
+                    generation: bench.job.checkpoints.lastGeneration,
                     reason: "It uses io_uring.",
                     isInterrupted: false,
                     time: Bench.at(21)

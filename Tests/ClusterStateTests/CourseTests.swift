@@ -117,7 +117,7 @@ struct CourseTests {
         set(teachers: [])
         #expect(bench.state.shares.account(Self.cloud)?.teachers == [])
         bench.apply(.share(.removeAccountShare(Self.cloud, by: Self.tina, time: time)))
-        #expect(bench.state.shares.courses == nil)
+        #expect(bench.state.shares.courses.isEmpty)
     }
 
     @Test mutating func `The account for everybody has no teachers`() {

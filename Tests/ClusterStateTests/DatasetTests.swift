@@ -138,7 +138,7 @@ struct DatasetTests {
         _ = flow.bench.refusal(try output(of: "runs"))
         flow.bench.exited(.exited(code: 0), at: 101)
         let record = flow.bench.job
-        #expect(record.state == .failed && record.goodCheckpoints.isEmpty && state.liveJobCount == 0)
+        #expect(record.state == .failed && record.checkpoints.good.isEmpty && state.liveJobCount == 0)
         #expect(state.refusal(ofDataOf: record, to: Bench.user, at: Self.time) != nil)
         let next = try job("next")
         _ = flow.bench.refusal(.job(.submit(next)))
@@ -160,7 +160,7 @@ struct DatasetTests {
         guard isKept else { return }
         apply(Self.grant)
         apply(continuation)
-        #expect(flow.bench.job.resumption != nil)
+        #expect(flow.bench.job.checkpoints.resumption != nil)
         try flow.cancel("runs")
         apply(Self.withdrawal)
         #expect(!flow.bench.job.keepsCheckpoint)

@@ -20,14 +20,14 @@ struct DeclinedStartTests {
                 )
             )
         )
-        #expect(bench.job.resumption?.generation == job.lastGeneration)
+        #expect(bench.job.checkpoints.resumption?.generation == job.checkpoints.lastGeneration)
         var seconds = 200.0
         while bench.job.state == .queued, seconds < 2 * 86400 {
             bench.begin(at: seconds)
             let failure = RestoreFailure(
                 job: job.id,
                 incarnation: bench.job.incarnation,
-                generation: job.lastGeneration,
+                generation: job.checkpoints.lastGeneration,
                 reason: "Port 7 is taken.",
                 isDamaged: false,
                 hasExternalCause: true,
@@ -38,6 +38,6 @@ struct DeclinedStartTests {
         }
         #expect(seconds > 86400)
         #expect(bench.job.state == .suspended)
-        #expect(bench.job.goodCheckpoints.count == 1)
+        #expect(bench.job.checkpoints.good.count == 1)
     }
 }

@@ -30,7 +30,7 @@ struct DeliveryTests {
             var job = Bench.specification("build")
             let source = try GitSource(text: "https://example.org/shop#\(branch)")
             job.setBuild(BuildSettings(source: .git(source)), output: Self.images)
-            job.container.isIsolated = nil
+            job.container.isIsolated = false
             file.delivery = DeliverySettings(job: job)
             file.setImage(Self.images, number: nil)
         }

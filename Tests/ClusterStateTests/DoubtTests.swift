@@ -29,7 +29,7 @@ extension Bench {
         let failure = RestoreFailure(
             job: job.id,
             incarnation: job.incarnation,
-            generation: job.resumption?.generation ?? job.lastGeneration,
+            generation: job.checkpoints.resumption?.generation ?? job.checkpoints.lastGeneration,
             reason: "it was being stopped",
             isDamaged: false,
             time: Bench.at(23)
@@ -45,7 +45,7 @@ struct DoubtTests {
         bench.exited(.exited(code: 0), at: 30)
         #expect(bench.job.state == .failed)
         #expect(bench.decisions.last?.cause.code == .resultInDoubt)
-        #expect(bench.job.doubts?.end == .succeeded)
+        #expect(bench.job.result.doubts?.end == .succeeded)
         #expect(bench.job.message.contains("Rows may repeat: /data/rows."))
         #expect(bench.job.message.contains("`godwit job accept job` completes it"))
         #expect(bench.job.warnings == ["Rows may repeat: /data/rows."])
@@ -55,8 +55,8 @@ struct DoubtTests {
         var bench = Bench.restoring { $0.retries.limit = 3 }
         bench.doubtRestore()
         #expect(bench.job.state == .failed)
-        #expect(bench.job.doubts?.end == .stopped)
-        #expect(bench.job.retriesUsed == 0)
+        #expect(bench.job.result.doubts?.end == .stopped)
+        #expect(bench.job.attempts.retriesUsed == 0)
         #expect(bench.job.lastExit == .lost)
     }
 
@@ -66,7 +66,7 @@ struct DoubtTests {
         #expect(bench.job.task == .checkpoint(bench.job.incarnation, stops: true))
         bench.checkpoint(at: 23)
         #expect(bench.job.state == .failed)
-        #expect(bench.job.doubts?.end == .stopped)
+        #expect(bench.job.result.doubts?.end == .stopped)
     }
 
     @Test func aJobWithoutCheckpointsRunsToItsEnd() {
@@ -96,12 +96,12 @@ struct DoubtTests {
         var bench = Bench.running()
         bench.state.version = 12
         bench.checkpoint(at: 10)
-        let generation = bench.job.lastGeneration
+        let generation = bench.job.checkpoints.lastGeneration
         let restore = Command.checkpoint(
             .requestRestore(job: bench.job.id, generation: generation, by: Bench.user, time: Bench.at(11))
         )
         bench.apply(restore)
-        #expect(bench.job.doubts?.acceptsFiles == nil)
+        #expect(bench.job.result.doubts?.acceptsFiles != true)
         bench.exited(.lost, at: 12)
         bench.begin(at: 13)
         var failure = RestoreFailure(
@@ -116,14 +116,14 @@ struct DoubtTests {
         failure.code = .filesChanged
         bench.apply(.checkpoint(.restoreFailed(failure)))
         bench.apply(restore)
-        #expect(bench.job.doubts?.acceptsFiles == true)
+        #expect(bench.job.result.doubts?.acceptsFiles == true)
     }
 
     @Test func `Accepting a doubt about an older checkpoint accepts no files for the newest`() {
         var bench = Bench.running()
         bench.state.version = 12
         bench.checkpoint(at: 9)
-        let older = bench.job.lastGeneration
+        let older = bench.job.checkpoints.lastGeneration
         bench.checkpoint(at: 10)
         bench.apply(
             .checkpoint(.requestRestore(job: bench.job.id, generation: older, by: Bench.user, time: Bench.at(11)))
@@ -133,14 +133,14 @@ struct DoubtTests {
         bench.doubtRestore()
         bench.apply(.accept())
         #expect(bench.job.state == .queued)
-        #expect(bench.job.doubts?.acceptsFiles == nil)
+        #expect(bench.job.result.doubts?.acceptsFiles != true)
     }
 
     @Test func namingAGenerationAcceptsTheFilesOfThatRestoreOnly() {
         var bench = Bench.running { $0.checkpoint.onConflict = .wait }
         bench.state.version = 12
         bench.checkpoint(at: 10)
-        let generation = bench.job.lastGeneration
+        let generation = bench.job.checkpoints.lastGeneration
         bench.apply(
             .checkpoint(.requestRestore(job: bench.job.id, generation: generation, by: Bench.user, time: Bench.at(11)))
         )
@@ -159,7 +159,7 @@ struct DoubtTests {
         var bench = Bench.running()
         bench.apply(.report())
         for number in 0..<20 { bench.apply(.report(Doubt(.input, "Input \(number)", isAccepted: true))) }
-        #expect(bench.job.doubts?.all.count == 8)
+        #expect(bench.job.result.doubts?.all.count == 8)
         #expect(bench.job.isInDoubt)
     }
 
@@ -186,8 +186,8 @@ struct DoubtTests {
         bench.apply(.doubt(.reportDoubt(job: bench.members[1].id, doubt: .rows, time: bench.now)))
         bench.settle()
         #expect(bench.gang.state == .failed)
-        #expect(bench.gang.doubts?.end == .stopped)
-        #expect(bench.gang.retriesUsed == 0)
+        #expect(bench.gang.result.doubts?.end == .stopped)
+        #expect(bench.gang.attempts.retriesUsed == 0)
         #expect(bench.gang.warnings == ["Rows may repeat: /data/rows."])
     }
 

@@ -32,8 +32,8 @@ struct DrainTests {
         #expect(bench.job.task == .stop(Incarnation(rawValue: 1), grace: .seconds(10)))
         bench.exited(.signalled(number: 15, isOutOfMemory: false), consumed: .seconds(9), at: 25)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.lost == .seconds(9))
-        #expect(bench.job.retriesUsed == 0)
+        #expect(bench.job.progress.lost == .seconds(9))
+        #expect(bench.job.attempts.retriesUsed == 0)
         #expect(
             bench.job.message
                 == "ada stopped it on node n1. It restarts on another node. 9.0 s of CPU time is lost."
@@ -74,8 +74,8 @@ struct DrainTests {
         bench.exited(.exited(code: 0), consumed: .seconds(5), at: 30)
         #expect(bench.job.state == .queued)
         #expect(bench.job.assignedNode == nil)
-        #expect(bench.job.completedIterations == 1)
-        #expect(bench.job.lost == .zero)
+        #expect(bench.job.progress.completedIterations == 1)
+        #expect(bench.job.progress.lost == .zero)
         bench.assign(to: 2, at: 31)
         bench.begin(on: 2, at: 32)
         #expect(bench.job.state == .starting)

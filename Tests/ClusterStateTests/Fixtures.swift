@@ -104,7 +104,7 @@ struct Bench {
 
     func entry(consumed: Duration = .seconds(5), at seconds: Double) -> CatalogEntry {
         CatalogEntry(
-            generation: job.lastGeneration,
+            generation: job.checkpoints.lastGeneration,
             taken: Self.at(seconds),
             node: Self.node,
             incarnation: job.incarnation,
@@ -113,7 +113,7 @@ struct Bench {
             raw: .mebibytes(64),
             stored: .mebibytes(20),
             consumed: consumed,
-            completedIterations: job.completedIterations
+            completedIterations: job.progress.completedIterations
         )
     }
 

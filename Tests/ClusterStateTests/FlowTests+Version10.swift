@@ -78,7 +78,7 @@ extension FlowTests {
         takeRuns()
         let id = try self["s[1]"].id
         for attempt in 0...tries {
-            let now = try self["s[1]"].notBefore ?? time
+            let now = try self["s[1]"].attempts.notBefore ?? time
             bench.apply(.job(.begin(job: id, node: Bench.node, time: now)))
             let incarnation = try self["s[1]"].incarnation
             if attempt == 0 { bench.apply(.job(.started(job: id, incarnation: incarnation, time: now))) }

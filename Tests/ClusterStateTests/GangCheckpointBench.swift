@@ -12,9 +12,9 @@ struct GangCheckpointBench {
         return record
     }
     var members: [JobRecord] { state.members(of: Self.id) }
-    var generations: [UInt32] { gang.goodCheckpoints.map(\.generation.rawValue) }
+    var generations: [UInt32] { gang.checkpoints.good.map(\.generation.rawValue) }
     /// The generation that each member resumes from.
-    var resumptions: [UInt32?] { members.map(\.resumption?.generation.rawValue) }
+    var resumptions: [UInt32?] { members.map(\.checkpoints.resumption?.generation.rawValue) }
 
     /// The gang runs, with member 0 on node 1 and so on.
     init(_ change: (inout JobSpecification) -> Void = { _ in }) {
@@ -45,7 +45,7 @@ struct GangCheckpointBench {
     mutating func place() {
         let nodes = state.nodes.filter(\.acceptsAssignments).map(\.node)
         guard !nodes.isEmpty, gang.state == .queued else { return }
-        now = max(now, gang.notBefore ?? now)
+        now = max(now, gang.attempts.notBefore ?? now)
         let chosen = (0..<3).map { nodes[$0 % nodes.count] }
         apply(.gang(.assignGang(job: Self.id, nodes: chosen, reason: "It fits.", time: now)))
     }
@@ -59,9 +59,9 @@ struct GangCheckpointBench {
         case .starting where member.member?.isReleased != true:
             apply(.gang(.memberReady(job: job, incarnation: incarnation, listener: nil, time: now)))
         case .starting, .migrating: apply(.job(.started(job: job, incarnation: incarnation, time: now)))
-        case .restoring where member.barrier == .open:
+        case .restoring where member.checkpoints.barrier == .open:
             apply(.job(.started(job: job, incarnation: incarnation, time: now)))
-        case .checkpointing where member.barrier == .open: storePart(number)
+        case .checkpointing where member.checkpoints.barrier == .open: storePart(number)
         case .restoring, .checkpointing: reachBarrier(number)
         case .stopping: kill(number, after: .seconds(60))
         case .running, .suspended, .completed, .failed, .cancelled: break
@@ -87,7 +87,7 @@ struct GangCheckpointBench {
     @discardableResult
     mutating func reachBarrier(_ number: Int) -> Bool {
         let member = members[number]
-        let generation = member.resumption?.generation ?? member.lastGeneration
+        let generation = member.checkpoints.resumption?.generation ?? member.checkpoints.lastGeneration
         return apply(
             .checkpoint(
                 .barrierReached(job: member.id, incarnation: member.incarnation, generation: generation, time: now)
@@ -98,7 +98,7 @@ struct GangCheckpointBench {
     mutating func storePart(_ number: Int) {
         let member = members[number]
         let entry = CatalogEntry(
-            generation: member.lastGeneration,
+            generation: member.checkpoints.lastGeneration,
             taken: now,
             node: member.node ?? Bench.node,
             incarnation: member.incarnation,
@@ -106,7 +106,7 @@ struct GangCheckpointBench {
             total: .seconds(1),
             raw: .mebibytes(10),
             stored: .mebibytes(4),
-            consumed: member.ledger.total,
+            consumed: member.progress.ledger.total,
             completedIterations: 0,
             seal: Bench.seal
         )
@@ -125,13 +125,13 @@ struct GangCheckpointBench {
     }
 
     mutating func copy(_ number: Int, to node: Int) {
-        guard let generation = members[number].newestGoodCheckpoint?.generation else { return }
+        guard let generation = members[number].checkpoints.newestGood?.generation else { return }
         apply(.copy(.copyHeld(job: members[number].id, generation: generation, node: Bench.nodeID(node), time: now)))
     }
 
     mutating func work(_ number: Int) {
         let member = members[number]
-        let consumed = member.ledger.current + .seconds(10)
+        let consumed = member.progress.ledger.current + .seconds(10)
         let reading = LedgerReading(job: member.id, incarnation: member.incarnation, consumed: consumed)
         apply(.job(.ledger(readings: [reading], time: now)))
     }
@@ -147,7 +147,7 @@ struct GangCheckpointBench {
     }
 
     mutating func failDump(_ number: Int, isInterrupted: Bool = false) {
-        let (job, generation) = (members[number].id, members[number].lastGeneration)
+        let (job, generation) = (members[number].id, members[number].checkpoints.lastGeneration)
         apply(
             .checkpoint(
                 .checkpointFailed(
@@ -163,7 +163,7 @@ struct GangCheckpointBench {
 
     mutating func failRestore(_ number: Int, hasExternalCause: Bool, code: Reason.Code? = nil) {
         let member = members[number]
-        guard let generation = member.resumption?.generation else { return }
+        guard let generation = member.checkpoints.resumption?.generation else { return }
         let failure = RestoreFailure(
             job: member.id,
             incarnation: member.incarnation,
@@ -178,7 +178,7 @@ struct GangCheckpointBench {
     }
 
     mutating func damage(_ number: Int) {
-        guard let generation = members[number].newestGoodCheckpoint?.generation else { return }
+        guard let generation = members[number].checkpoints.newestGood?.generation else { return }
         apply(
             .checkpoint(.checkpointDamaged(job: members[number].id, generation: generation, reason: "bad", time: now))
         )

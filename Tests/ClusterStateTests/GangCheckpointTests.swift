@@ -7,16 +7,16 @@ struct GangCheckpointTests {
         var bench = GangCheckpointBench()
         bench.requestCheckpoint()
         for number in 0...1 { bench.reachBarrier(number) }
-        #expect(bench.members.map(\.barrier) == [.reached, .reached, nil])
+        #expect(bench.members.map(\.checkpoints.barrier) == [.reached, .reached, nil])
         let isLockedAgain = bench.reachBarrier(1)
         #expect(!isLockedAgain)
         bench.reachBarrier(2)
-        #expect(bench.members.map(\.barrier) == [.open, .open, .open])
+        #expect(bench.members.map(\.checkpoints.barrier) == [.open, .open, .open])
         for number in 0...1 { bench.storePart(number) }
-        #expect(bench.generations == [] && bench.members.flatMap(\.goodCheckpoints).isEmpty)
+        #expect(bench.generations == [] && bench.members.flatMap(\.checkpoints.good).isEmpty)
         bench.storePart(2)
         #expect(bench.gang.state == .running && bench.gang.request == nil)
-        #expect(bench.gang.newestGoodCheckpoint?.raw == .mebibytes(30))
+        #expect(bench.gang.checkpoints.newestGood?.raw == .mebibytes(30))
         #expect(bench.state.listedCheckpoints(of: bench.gang).map(\.holders.count) == [3])
     }
 
@@ -28,7 +28,7 @@ struct GangCheckpointTests {
         bench.storePart(2)
         #expect(bench.gang.state == .running && bench.gang.request == nil)
         #expect(bench.members.map(\.state) == [.running, .running, .running])
-        #expect(bench.members.flatMap(\.catalog).map(\.state) == [.retiring, .retiring])
+        #expect(bench.members.flatMap(\.checkpoints.catalog).map(\.state) == [.retiring, .retiring])
     }
 
     @Test(arguments: [false, true]) func preemptionAndShutdownLoseNoWork(isShutdown: Bool) {
@@ -39,8 +39,8 @@ struct GangCheckpointTests {
         bench.settle()
         #expect(bench.gang.state == .queued && bench.resumptions == [1, 1, 1])
         bench.run()
-        #expect(bench.gang.state == .running && bench.gang.retriesUsed == 0)
-        #expect(bench.gang.ledger.total == .seconds(30) && bench.gang.lost == .zero)
+        #expect(bench.gang.state == .running && bench.gang.attempts.retriesUsed == 0)
+        #expect(bench.gang.progress.ledger.total == .seconds(30) && bench.gang.progress.lost == .zero)
     }
 
     @Test func theLastGenerationWithCopiesOfAllPartsIsKeptAndRestored() {
@@ -59,7 +59,7 @@ struct GangCheckpointTests {
         bench.apply(.checkpoint(.releaseCheckpoint(release)))
         bench.lose(3)
         bench.settle()
-        #expect(bench.resumptions == [1, 1, 1] && bench.gang.lost == .seconds(10))
+        #expect(bench.resumptions == [1, 1, 1] && bench.gang.progress.lost == .seconds(10))
     }
 
     @Test func aGangWaitsForTheOnlyHolderOfAPart() {
@@ -120,7 +120,7 @@ struct GangCheckpointTests {
         bench.apply(.migration(.abortMigration(job: member, number: 1, reason: "no", declinedBy: nil, time: bench.now)))
         #expect(bench.gang.state == .checkpointing)
         bench.exit(2, .exited(code: 0))
-        #expect(bench.gang.state == .running && bench.gang.failedCheckpoints == 1)
+        #expect(bench.gang.state == .running && bench.gang.checkpoints.failures == 1)
     }
 
     @Test(arguments: 1...8 as ClosedRange<UInt64>) func randomFaultsNeverMixGenerationsOrStopTheGang(
@@ -138,7 +138,7 @@ struct GangCheckpointTests {
         bench.run()
         try #require(bench.gang.state == .running, "\(bench.gang.message)")
         for number in 0...2 { bench.exit(number, .exited(code: 0)) }
-        #expect(bench.gang.state == .completed && bench.gang.catalog.isEmpty && bench.violation == nil)
+        #expect(bench.gang.state == .completed && bench.gang.checkpoints.catalog.isEmpty && bench.violation == nil)
     }
 }
 
@@ -169,24 +169,26 @@ extension GangCheckpointBench {
     fileprivate var violation: String? {
         let (gang, members) = (gang, members)
         if gang.state == .failed { return "it has failed: \(gang.message)" }
-        if gang.state == .queued, gang.ledger.total != members.reduce(.zero, { $0 + $1.ledger.total }) {
+        if gang.state == .queued, gang.progress.ledger.total != members.reduce(.zero, { $0 + $1.progress.ledger.total })
+        {
             return "the ledgers differ"
         }
         for member in members {
             if member.state == .queued || member.state == .restoring,
                 gang.state.mayHaveContainer || gang.state == .queued,
-                member.resumption != gang.resumption
+                member.checkpoints.resumption != gang.checkpoints.resumption
             {
                 return "generations are mixed"
             }
             if member.state == .checkpointing, gang.state != .checkpointing { return "a member stays locked" }
-            if member.barrier == .open, members.contains(where: { $0.barrier == .reached }) {
+            if member.checkpoints.barrier == .open, members.contains(where: { $0.checkpoints.barrier == .reached }) {
                 return "the barrier is half open"
             }
-            if gang.goodCheckpoints.contains(where: { member.checkpoint($0.generation)?.state != .complete }) {
+            if gang.checkpoints.good.contains(where: { member.checkpoint($0.generation)?.state != .complete }) {
                 return "a generation counts without all its parts"
             }
-            for part in member.catalog where part.state != .retiring && gang.checkpoint(part.generation) == nil {
+            for part in member.checkpoints.catalog
+            where part.state != .retiring && gang.checkpoint(part.generation) == nil {
                 if part.state != .partial || member.state != .checkpointing { return "a part is left over" }
             }
         }

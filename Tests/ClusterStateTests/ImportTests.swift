@@ -60,12 +60,14 @@ struct ImportTests {
         var bench = Bench.onNodeOne()
         bench.apply(Self.importing(2, Self.entry(1), makes: true))
         let job = try #require(bench.state.job(Bench.id(2)))
-        #expect(job.state == .suspended && job.ledger.total == .seconds(40))
-        #expect(job.catalog.map(\.generation.rawValue) == [1] && job.lastGeneration.rawValue == 1)
+        #expect(job.state == .suspended && job.progress.ledger.total == .seconds(40))
+        #expect(
+            job.checkpoints.catalog.map(\.generation.rawValue) == [1] && job.checkpoints.lastGeneration.rawValue == 1
+        )
         #expect(bench.decisions.last?.sentence.contains("Imported by ada") == true)
         bench.apply(.checkpoint(.requestRestore(job: job.id, generation: nil, by: Bench.user, time: Bench.at(21))))
         let restored = try #require(bench.state.job(Bench.id(2)))
-        #expect(restored.state == .queued && restored.resumption?.generation.rawValue == 1)
+        #expect(restored.state == .queued && restored.checkpoints.resumption?.generation.rawValue == 1)
         // Its name is taken, so the same again makes nothing.
         #expect(bench.refusal(Self.importing(3, Self.entry(1), makes: true))?.code == .conflict)
     }
@@ -77,7 +79,7 @@ struct ImportTests {
         #expect(bench.job.state == .suspended && bench.state.nodes.isEmpty)
         #expect(bench.state.version == 6)
         bench.apply(Self.removal(1, isForced: true))
-        #expect(bench.job.goodCheckpoints.isEmpty)
+        #expect(bench.job.checkpoints.good.isEmpty)
         #expect(bench.refusal(.node(.registerNode(Bench.registration(1) { $0.speaks = 5 }))) != nil)
         bench.register(1)
     }
@@ -94,7 +96,9 @@ struct ImportTests {
         let own = bench.sealed(on: 1, consumed: .seconds(50), at: 10)
         #expect(bench.refusal(Self.importing(1, Self.entry(own.rawValue), makes: false))?.code == .stale)
         bench.apply(Self.importing(1, Self.entry(own.rawValue + 1), makes: false))
-        #expect(bench.job.newestGoodCheckpoint?.generation == own.next && bench.job.lastGeneration == own.next)
+        #expect(
+            bench.job.checkpoints.newestGood?.generation == own.next && bench.job.checkpoints.lastGeneration == own.next
+        )
         #expect(bench.job.state == .running)
     }
 
@@ -109,11 +113,11 @@ struct ImportTests {
         bench.place(second, on: 2, at: 13)
         bench.held(second, by: 2, at: 14)
         bench.lose(1, at: 20)
-        #expect(bench.job.state == .queued && bench.job.resumption?.generation == second)
+        #expect(bench.job.state == .queued && bench.job.checkpoints.resumption?.generation == second)
         let refusal = bench.refusal(Self.removal(second.rawValue))
         #expect(refusal?.message.contains("waits to resume from checkpoint") == true, "\(refusal as Any)")
         bench.apply(Self.removal(second.rawValue, isForced: true))
-        #expect(bench.job.state == .queued && bench.job.resumption == nil, "\(bench.job.message)")
+        #expect(bench.job.state == .queued && bench.job.checkpoints.resumption == nil, "\(bench.job.message)")
         #expect(bench.job.checkpoint(second)?.state == .trashed)
     }
 

@@ -16,7 +16,7 @@ struct JobWarningTests {
         let failure = RestoreFailure(
             job: bench.job.id,
             incarnation: bench.job.incarnation,
-            generation: bench.job.lastGeneration,
+            generation: bench.job.checkpoints.lastGeneration,
             reason: "Files have changed.",
             isDamaged: false,
             hasExternalCause: true,
@@ -24,7 +24,10 @@ struct JobWarningTests {
             time: Bench.at(23)
         )
         bench.apply(.checkpoint(.restoreFailed(failure)))
-        #expect(bench.job.resumption == nil && bench.job.goodCheckpoints.isEmpty && bench.job.retriesUsed == 0)
+        #expect(
+            bench.job.checkpoints.resumption == nil && bench.job.checkpoints.good.isEmpty
+                && bench.job.attempts.retriesUsed == 0
+        )
         #expect(bench.decisions.last?.cause.code == .checkpointOutdated)
         bench.begin(at: 24)
         bench.started(at: 25)
@@ -64,7 +67,7 @@ struct JobWarningTests {
         bench.settle()
         #expect(bench.resumptions == [nil, nil, nil] && bench.generations.isEmpty)
         bench.run()
-        #expect(bench.gang.state == .running && bench.gang.retriesUsed == 0)
+        #expect(bench.gang.state == .running && bench.gang.attempts.retriesUsed == 0)
         #expect(bench.gang.warnings == ["In doubt: /a."])
     }
 

@@ -33,7 +33,7 @@ struct KeptCheckpointTests {
         let time = Bench.at(seconds)
         flow.bench.apply(.checkpoint(.beginCheckpoint(job: job.id, incarnation: job.incarnation, time: time)))
         var entry = flow.bench.entry(at: seconds)
-        entry.generation = job.lastGeneration.next
+        entry.generation = job.checkpoints.lastGeneration.next
         flow.bench.apply(.checkpoint(.checkpointRecorded(job: job.id, entry: entry, time: time)))
     }
 
@@ -61,7 +61,7 @@ struct KeptCheckpointTests {
     mutating func onlyAJobThatDoesNotCompleteKeepsItsLastCheckpoint(end: ContainerExit, advice: String?) throws {
         flow.submit(try flow.submission("a") { $0.scheduling.timeLimit = .seconds(60) })
         try run("a", until: end)
-        #expect(try flow["a"].goodCheckpoints.map(\.generation.rawValue) == (advice == nil ? [] : [2]))
+        #expect(try flow["a"].checkpoints.good.map(\.generation.rawValue) == (advice == nil ? [] : [2]))
         #expect(try flow["a"].message.contains("`godwit job restart \(advice ?? "")") == (advice != nil))
     }
 
@@ -92,7 +92,7 @@ struct KeptCheckpointTests {
         #expect(try flow["a"].memoryLimit == .gibibytes(2))
         try exit("a", .exited(code: 0), at: 220)
         #expect(try flow["a"].state == .completed)
-        #expect(try flow["a"].goodCheckpoints.isEmpty)
+        #expect(try flow["a"].checkpoints.good.isEmpty)
     }
 
     @Test mutating func aNewJobOfTheSameNameLeavesTheCheckpoint() throws {
@@ -168,7 +168,7 @@ struct KeptCheckpointTests {
         bench.apply(.job(.requestCancel(job: bench.gang.id, grace: .zero, by: Bench.user, time: bench.now)))
         bench.settle()
         #expect(bench.gang.state == .cancelled)
-        #expect(bench.members.map { $0.goodCheckpoints.map(\.generation.rawValue) } == [[2], [2], [2]])
+        #expect(bench.members.map { $0.checkpoints.good.map(\.generation.rawValue) } == [[2], [2], [2]])
         bench.apply(.checkpoint(.continueJob(Continuation(job: bench.gang.id, by: Bench.user, time: bench.now))))
         #expect(bench.resumptions == [2, 2, 2])
         bench.run()

@@ -33,7 +33,7 @@ struct KeptOutputTests {
         warn(&bench, "No /r.")
         bench.exited(.exited(code: code), at: 10)
         #expect(bench.job.state == (code == 0 ? .completed : .failed))
-        #expect(bench.job.outputWarning == "No /r." && bench.job.message.hasSuffix(" Warning: No /r."))
+        #expect(bench.job.result.outputWarning == "No /r." && bench.job.message.hasSuffix(" Warning: No /r."))
     }
 
     @Test(arguments: [Int32(0), 1])
@@ -49,7 +49,7 @@ struct KeptOutputTests {
         var bench = Bench.running { $0.retries.limit = 1 }
         warn(&bench, "No /r.")
         bench.exited(.exited(code: 1), at: 10)
-        #expect(bench.job.state == .queued && bench.job.outputWarning == nil)
+        #expect(bench.job.state == .queued && bench.job.result.outputWarning == nil)
     }
 
     @Test func unstoredOutputOfAFailedAttemptDoesNotFailTheNext() {

@@ -63,8 +63,8 @@ struct LeaverTests {
         bench.apply(Self.enabling)
         #expect(bench.job.state == .running)
         #expect(!bench.job.isOnHold)
-        #expect(bench.job.goodCheckpoints.count == 1)
-        #expect(bench.state.job(Bench.id(2))?.hold?.by == Bench.user)
+        #expect(bench.job.checkpoints.good.count == 1)
+        #expect(bench.state.job(Bench.id(2))?.blockers.hold?.by == Bench.user)
     }
 
     @Test mutating func aNewCertificateWorksAfterARevocationAndTheOldOneMakesNoKey() {
@@ -84,7 +84,7 @@ struct LeaverTests {
         bench.apply(Self.members([]))
         bench.submit(Self.job("late"), number: 3)
         #expect(!bench.job.isPaused)
-        #expect(bench.state.job(Bench.id(3))?.lock == .membershipEnded)
+        #expect(bench.state.job(Bench.id(3))?.blockers.lock == .membershipEnded)
         _ = bench.refusal(.job(.begin(job: Bench.id(2), node: Bench.node, time: Self.time)))
         bench.apply(Self.members([Bench.user]))
         #expect(bench.state.topLevelJobs { $0.isOnHold }.isEmpty)

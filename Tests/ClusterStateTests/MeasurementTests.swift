@@ -20,11 +20,11 @@ struct MeasurementTests {
         var unsaved = reported(progress, peak)
         var saved = unsaved
         unsaved.exited(.lost, at: 30)
-        #expect(unsaved.job.reportedProgress == nil)
-        #expect(unsaved.job.peakUsage == peak)
+        #expect(unsaved.job.progress.reported == nil)
+        #expect(unsaved.job.resources.peakUsage == peak)
         saved.checkpoint(at: 20, consumed: .seconds(9))
         saved.exited(.lost, at: 30)
-        #expect(saved.job.reportedProgress == progress)
+        #expect(saved.job.progress.reported == progress)
     }
 
     @Test func anExitRaisesThePeaks() {
@@ -38,15 +38,15 @@ struct MeasurementTests {
             peak: PeakUsage(memory: .mebibytes(90))
         )
         bench.apply(.job(exited))
-        #expect(bench.job.peakUsage == PeakUsage(memory: .mebibytes(90), vcpus: 1))
+        #expect(bench.job.resources.peakUsage == PeakUsage(memory: .mebibytes(90), vcpus: 1))
     }
 
     @Test func measurementsAreIgnoredInOlderFormatsAndOutOfRange() {
         var excessive = progress
         excessive.latest.fraction = 2
         for bench in [reported(progress, peak, isUpgraded: false), reported(excessive, PeakUsage(vcpus: 1e300))] {
-            #expect(bench.job.reportedProgress == nil)
-            #expect(bench.job.peakUsage == nil)
+            #expect(bench.job.progress.reported == nil)
+            #expect(bench.job.resources.peakUsage == nil)
         }
     }
 }

@@ -28,7 +28,7 @@ extension Bench {
         )
     }
 
-    var number: UInt64 { job.lastMigration ?? 0 }
+    var number: UInt64 { job.migrations.lastNumber ?? 0 }
 
     func prepared(at seconds: Double = 11) -> Command {
         .migration(.migrationPrepared(job: Self.id(1), number: number, time: Self.at(seconds)))
@@ -83,8 +83,8 @@ struct MigrationTests {
                 .migrationDrained(job: Bench.id(1), number: bench.number, sent: .mebibytes(20), time: Bench.at(12.4))
             )
         )
-        #expect(bench.job.migration == nil && bench.state.jobsLeft(on: Bench.nodeID(1)).isEmpty)
-        #expect(bench.job.ledger.total == .seconds(7))
+        #expect(bench.job.migrations.current == nil && bench.state.jobsLeft(on: Bench.nodeID(1)).isEmpty)
+        #expect(bench.job.progress.ledger.total == .seconds(7))
         #expect(bench.job.verdict(on: Self.one, at: Bench.nodeID(1), migration: bench.number) == .released)
         let told = bench.decisions.filter { $0.kind == .migrated }.map(\.sentence)
         #expect(told.first == "Migrated from node n1 to node n2; the downtime was 0.50 s.")
@@ -107,7 +107,7 @@ struct MigrationTests {
         )
         #expect(drained.requiredVersion == 11)
         bench.apply(.migration(drained))
-        #expect(abs((bench.job.lastMove?.downtime.inSeconds ?? 0) - 3.5) < 0.001)
+        #expect(abs((bench.job.migrations.lastMeasured?.downtime.inSeconds ?? 0) - 3.5) < 0.001)
         #expect(bench.decisions.last?.sentence.contains("total downtime was 3.5") == true)
     }
 
@@ -128,12 +128,15 @@ struct MigrationTests {
         if succeeds {
             bench.apply(.job(.started(job: Bench.id(1), incarnation: three, time: Bench.at(14))))
             #expect(bench.job.state == .running && bench.job.node == Bench.nodeID(1))
-            #expect(bench.job.ledger.total == .seconds(7) && bench.job.failedMigrations?.nodes == [Bench.nodeID(2)])
+            #expect(
+                bench.job.progress.ledger.total == .seconds(7)
+                    && bench.job.migrations.failed?.nodes == [Bench.nodeID(2)]
+            )
         } else {
             bench.apply(bench.failed(at: 14))
             #expect(bench.job.state == .queued)
         }
-        #expect(bench.job.migration == nil)
+        #expect(bench.job.migrations.current == nil)
     }
 
     @Test func aMigrationCanBeAbortedBeforeTheHandover() {
@@ -152,7 +155,9 @@ struct MigrationTests {
                     )
                 )
             )
-            #expect(bench.job.state == .running && bench.job.migration == nil && bench.job.incarnation == Self.one)
+            #expect(
+                bench.job.state == .running && bench.job.migrations.current == nil && bench.job.incarnation == Self.one
+            )
             // A late command of an aborted migration is refused, even during the next migration.
             let late = bench.handOver()
             #expect(bench.refusal(late)?.code == .stale)
@@ -160,9 +165,9 @@ struct MigrationTests {
             bench.apply(bench.prepared())
             #expect(bench.refusal(late)?.code == .stale)
             bench.apply(.job(.adopted(job: Bench.id(1), incarnation: Self.one, time: Bench.at(13))))
-            #expect(bench.job.migration == nil, "an agent that was restarted hands nothing over")
+            #expect(bench.job.migrations.current == nil, "an agent that was restarted hands nothing over")
         }
-        #expect(bench.job.failedMigrations?.nodes == [Bench.nodeID(2)])
+        #expect(bench.job.migrations.failed?.nodes == [Bench.nodeID(2)])
         #expect(!bench.job.mayMigrate(at: Bench.at(13)) && bench.job.mayMigrate(at: Bench.at(400)))
     }
 
@@ -183,7 +188,7 @@ struct MigrationTests {
         #expect(bench.refusal(abort)?.code == .conflict)
         bench.apply(bench.failed())
         #expect(bench.job.state == .running && bench.job.node == Bench.nodeID(1) && bench.job.incarnation == Self.one)
-        #expect(bench.job.ledger.total == .seconds(7) && bench.job.ledger.current == .seconds(7))
+        #expect(bench.job.progress.ledger.total == .seconds(7) && bench.job.progress.ledger.current == .seconds(7))
         #expect(bench.job.verdict(on: Self.one, at: Bench.nodeID(1), migration: bench.number) == .isOurs)
         let stale = Command.job(.started(job: Bench.id(1), incarnation: Self.two, time: Bench.at(14)))
         #expect(bench.refusal(stale)?.code == .stale)
@@ -208,7 +213,7 @@ struct MigrationTests {
         bench.apply(bench.prepared())
         bench.apply(bench.handOver())
         bench.apply(.node(.nodeLost(node: Bench.nodeID(1), reason: "silent", time: Bench.at(60))))
-        #expect(bench.job.state == .migrating && bench.job.migration?.isSourceLost == true)
+        #expect(bench.job.state == .migrating && bench.job.migrations.current?.isSourceLost == true)
         var other = bench
         bench.apply(.job(.started(job: Bench.id(1), incarnation: Self.two, time: Bench.at(61))))
         #expect(bench.job.state == .running && bench.job.node == Bench.nodeID(2))
@@ -222,7 +227,7 @@ struct MigrationTests {
         bench.apply(bench.prepared())
         bench.apply(bench.handOver())
         bench.apply(.job(.requestCancel(job: Bench.id(1), grace: .seconds(5), by: Bench.user, time: Bench.at(13))))
-        #expect(bench.job.state == .stopping && bench.job.migration == nil)
+        #expect(bench.job.state == .stopping && bench.job.migrations.current == nil)
         #expect(bench.job.verdict(on: Self.one, at: Bench.nodeID(1), migration: 1) == .released)
         bench.exited(.lost, at: 14)
         #expect(bench.job.state == .cancelled)
@@ -243,6 +248,6 @@ struct MigrationTests {
         bench.apply(.node(.drain(node: Bench.nodeID(1), restartsJobs: false, by: Bench.user, time: Bench.at(9))))
         bench.apply(bench.order(to: 2, by: nil))
         bench.apply(.node(.undrain(node: Bench.nodeID(1), by: Bench.user, time: Bench.at(11))))
-        #expect(bench.job.migration == nil && bench.job.state == .running)
+        #expect(bench.job.migrations.current == nil && bench.job.state == .running)
     }
 }

@@ -10,11 +10,11 @@ struct NodeLossTests {
         bench.reading(.seconds(12), at: 30)
         bench.lose(1, at: 70)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.resumption?.generation == CheckpointGeneration(rawValue: 1))
-        #expect(bench.job.ledger.total == .seconds(5))
-        #expect(bench.job.lost == .seconds(7))
+        #expect(bench.job.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 1))
+        #expect(bench.job.progress.ledger.total == .seconds(5))
+        #expect(bench.job.progress.lost == .seconds(7))
         #expect(bench.job.assignedNode == nil)
-        #expect(bench.job.retriesUsed == 0)
+        #expect(bench.job.attempts.retriesUsed == 0)
         #expect(
             bench.job.message
                 == "Node n1 is lost: no answer for 40 s. It resumes from checkpoint 1, which is on node n2. 7.0 s of CPU time is lost."
@@ -33,9 +33,9 @@ struct NodeLossTests {
         bench.checkpoint(on: 1, consumed: .seconds(9), at: 20)
         bench.reading(.seconds(12), at: 30)
         bench.lose(1, at: 70)
-        #expect(bench.job.state == .queued && bench.job.resumption?.generation.rawValue == 1)
-        #expect(bench.job.ledger.total == .seconds(9))
-        #expect(bench.job.lost == .seconds(3))
+        #expect(bench.job.state == .queued && bench.job.checkpoints.resumption?.generation.rawValue == 1)
+        #expect(bench.job.progress.ledger.total == .seconds(9))
+        #expect(bench.job.progress.lost == .seconds(3))
         #expect(
             bench.job.message
                 == "Node n1 is lost: no answer for 40 s. Checkpoint 1 is on node n1 only, so the job waits; "
@@ -62,8 +62,8 @@ struct NodeLossTests {
         var certain = departure
         certain.abandonsCheckpoints = true
         bench.apply(.node(.nodeLeft(certain)))
-        #expect(bench.job.state == .queued && bench.job.resumption == nil)
-        #expect(bench.job.ledger.total == .zero && bench.job.lost == .seconds(9))
+        #expect(bench.job.state == .queued && bench.job.checkpoints.resumption == nil)
+        #expect(bench.job.progress.ledger.total == .zero && bench.job.progress.lost == .seconds(9))
         #expect(bench.job.message.hasSuffix("it starts from the beginning. 9.0 s of CPU time is lost."))
     }
 
@@ -77,7 +77,7 @@ struct NodeLossTests {
         bench.lose(1, at: 70)
         #expect(bench.job.state == (rule == .restart ? .queued : .failed))
         #expect(bench.decisions.last?.reason == Reason(.nodeLost, node: Bench.nodeID(1)))
-        #expect(bench.job.resumption == nil)
+        #expect(bench.job.checkpoints.resumption == nil)
     }
 
     @Test func reportsFromALostNodeAreStale() {
@@ -127,17 +127,17 @@ struct NodeLossTests {
         bench.checkpoint(on: 2, consumed: .seconds(5), at: 10)
         bench.checkpoint(on: 1, consumed: .seconds(9), at: 20)
         bench.exited(.lost, at: 90)
-        #expect(bench.job.resumption?.generation.rawValue == 2)
+        #expect(bench.job.checkpoints.resumption?.generation.rawValue == 2)
         bench.lose(1, at: 91)
-        #expect(bench.job.resumption?.generation.rawValue == 1)
-        #expect(bench.job.ledger.total == .seconds(5) && bench.job.lost == .seconds(4))
+        #expect(bench.job.checkpoints.resumption?.generation.rawValue == 1)
+        #expect(bench.job.progress.ledger.total == .seconds(5) && bench.job.progress.lost == .seconds(4))
         bench.lose(2, at: 92)
-        #expect(bench.job.resumption?.generation.rawValue == 2, "it waits for the newest")
+        #expect(bench.job.checkpoints.resumption?.generation.rawValue == 2, "it waits for the newest")
         #expect(bench.job.state == .queued)
-        #expect(bench.job.ledger.total == .seconds(9) && bench.job.lost == .zero)
+        #expect(bench.job.progress.ledger.total == .seconds(9) && bench.job.progress.lost == .zero)
         bench.apply(.node(.registerNode(Bench.registration(2, at: 100))))
-        #expect(bench.job.resumption?.generation.rawValue == 1, "and goes on from what is there first")
-        #expect(bench.job.ledger.total == .seconds(5) && bench.job.lost == .seconds(4))
+        #expect(bench.job.checkpoints.resumption?.generation.rawValue == 1, "and goes on from what is there first")
+        #expect(bench.job.progress.ledger.total == .seconds(5) && bench.job.progress.lost == .seconds(4))
     }
 
     @Test func aSuspendedJobWaitsForTheNodeWithItsCheckpoint() {
@@ -147,7 +147,7 @@ struct NodeLossTests {
         #expect(bench.job.state == .suspended)
         bench.lose(1, at: 60)
         #expect(bench.job.state == .suspended)
-        #expect(bench.job.ledger.total == .seconds(5))
+        #expect(bench.job.progress.ledger.total == .seconds(5))
         #expect(bench.job.message.contains("so the job waits for that node"))
         let restore = Command.checkpoint(
             .requestRestore(job: Bench.id(1), generation: nil, by: Bench.user, time: Bench.at(61))
@@ -156,7 +156,7 @@ struct NodeLossTests {
         bench.apply(.node(.registerNode(Bench.registration(1, at: 100))))
         bench.apply(restore)
         #expect(bench.job.state == .queued)
-        #expect(bench.job.resumption?.generation.rawValue == 1)
+        #expect(bench.job.checkpoints.resumption?.generation.rawValue == 1)
     }
 
     @Test func anIterationThatWasDoneStaysDone() {
@@ -168,9 +168,9 @@ struct NodeLossTests {
         bench.apply(.job(.started(job: Bench.id(1), incarnation: bench.job.incarnation, time: Bench.at(11))))
         bench.reading(.seconds(2), at: 20)
         bench.lose(1, at: 70)
-        #expect(bench.job.completedIterations == 1)
-        #expect(bench.job.ledger.total == .seconds(5))
-        #expect(bench.job.lost == .seconds(2))
+        #expect(bench.job.progress.completedIterations == 1)
+        #expect(bench.job.progress.ledger.total == .seconds(5))
+        #expect(bench.job.progress.lost == .seconds(2))
     }
 
     @Test func losingANodeTwiceIsStale() {

@@ -78,7 +78,7 @@ struct NodePlatformRecordTests {
         // Another machine under the same name changes nothing about it.
         told.platform?.architecture = "arm64"
         #expect(state.apply(.node(.registerNode(told))).refusal == nil)
-        #expect(state.job(job)?.newestGoodCheckpoint?.platform == Self.platform)
+        #expect(state.job(job)?.checkpoints.newestGood?.platform == Self.platform)
         let again = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state))
         #expect(again == state)
     }

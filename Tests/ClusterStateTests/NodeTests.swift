@@ -271,7 +271,7 @@ struct DepartureTests {
         #expect(bench.refusal(leave(1))?.message.contains("the only checkpoints of 'job'") == true)
         bench.apply(leave(1, force: true))
         #expect(bench.job.state == .suspended)
-        #expect(bench.job.catalog.isEmpty)
+        #expect(bench.job.checkpoints.catalog.isEmpty)
     }
 
     /// Nobody will report that the files of a node that is gone are deleted.
@@ -279,9 +279,9 @@ struct DepartureTests {
         var bench = Bench.onNodeOne()
         bench.checkpoint(on: 1, consumed: .seconds(5), at: 10)
         bench.exited(.exited(code: 0), at: 50)
-        #expect(bench.job.catalog.count == 1)
+        #expect(bench.job.checkpoints.catalog.count == 1)
         bench.apply(leave(1))
-        #expect(bench.job.catalog.isEmpty)
+        #expect(bench.job.checkpoints.catalog.isEmpty)
         let later = Bench.at(101) + bench.state.limits.endedRetention
         #expect(bench.apply(.job(.prune(time: later)))?.pruned == [Bench.id(1)])
         #expect(bench.record(1) == nil)

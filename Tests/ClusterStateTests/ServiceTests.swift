@@ -93,7 +93,7 @@ private struct Shop {
     mutating func recordCheckpoint() {
         var entry = bench.entry(at: seconds)
         (entry.generation, entry.node, entry.incarnation) = (
-            self[1].lastGeneration, Bench.nodeID(1), self[1].incarnation
+            self[1].checkpoints.lastGeneration, Bench.nodeID(1), self[1].incarnation
         )
         run(.checkpoint(.checkpointRecorded(job: self[1].id, entry: entry, time: now)))
     }
@@ -112,7 +112,7 @@ struct ServiceTests {
             shop.start(1)
             let ended = shop.now
             shop.exit(1)
-            pauses.append((shop[1].notBefore ?? ended) - ended)
+            pauses.append((shop[1].attempts.notBefore ?? ended) - ended)
             shop.seconds += 10
         }
         #expect(pauses == [.seconds(1), .seconds(2), .seconds(4)] && shop[1].instance?.restarts == 4)
@@ -139,7 +139,7 @@ struct ServiceTests {
         var shop = Shop()
         shop.serve()
         shop.bench.lose(1, at: 100)
-        #expect(shop[1].state == .queued && shop[1].notBefore == nil && !shop[1].isServing)
+        #expect(shop[1].state == .queued && shop[1].attempts.notBefore == nil && !shop[1].isServing)
         #expect(shop[1].instance?.restarts == 0)
     }
 
@@ -227,9 +227,9 @@ struct ServiceTests {
         shop.begin(1)
         #expect(shop[1].state == .restoring)
         shop.start(1)
-        #expect(shop[1].goodCheckpoints.count == (clones ? 1 : 0))
+        #expect(shop[1].checkpoints.good.count == (clones ? 1 : 0))
         shop.exit(1, .signalled(number: 9, isOutOfMemory: false))
-        #expect(shop[1].state == .starting && shop[1].resumption == nil)
+        #expect(shop[1].state == .starting && shop[1].checkpoints.resumption == nil)
     }
 
     @Test func `A restore that fails starts cold at once`() {
@@ -242,7 +242,7 @@ struct ServiceTests {
         let failure = RestoreFailure(
             job: shop[1].id,
             incarnation: shop[1].incarnation,
-            generation: shop[1].lastGeneration,
+            generation: shop[1].checkpoints.lastGeneration,
             reason: "No room.",
             isDamaged: false,
             hasExternalCause: true,
@@ -250,7 +250,7 @@ struct ServiceTests {
         )
         shop.run(.checkpoint(.restoreFailed(failure)))
         shop.begin(1)
-        #expect(shop[1].state == .starting && shop[1].goodCheckpoints.isEmpty)
+        #expect(shop[1].state == .starting && shop[1].checkpoints.good.isEmpty)
     }
 
     @Test func `An instance that no node can restore starts cold`() {
@@ -260,14 +260,14 @@ struct ServiceTests {
         shop.recordCheckpoint()
         shop.run(.service(.wakeInstance(job: shop[1].id, time: shop.now)))
         shop.run(.job(.waiting(job: shop[1].id, reason: "Waits.", time: shop.now, cause: Reason(.noCompatibleNode))))
-        #expect(shop[1].state == .queued && shop[1].resumption == nil)
+        #expect(shop[1].state == .queued && shop[1].checkpoints.resumption == nil)
     }
 
     @Test func `An instance whose checkpoint fails is stopped all the same`() {
         var shop = Shop()
         shop.serve()
         shop.beginSleep()
-        let generation = shop[1].lastGeneration
+        let generation = shop[1].checkpoints.lastGeneration
         shop.run(
             .checkpoint(
                 .checkpointFailed(

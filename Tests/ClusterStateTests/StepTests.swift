@@ -16,8 +16,8 @@ struct StepTests {
 
     @Test func theNextStepHasItsOwnImageAndNoEarlierCheckpoint() {
         #expect(bench.job.specification.image == .rootArchive(path: "/second"))
-        #expect(bench.job.stepRuns?.map(\.exitCode) == [3, nil])
-        #expect(bench.job.goodCheckpoints.isEmpty)
+        #expect(bench.job.progress.stepRuns.map(\.exitCode) == [3, nil])
+        #expect(bench.job.checkpoints.good.isEmpty)
     }
 
     @Test mutating func aLossWithoutACheckpointRepeatsAllSteps() {
@@ -25,7 +25,7 @@ struct StepTests {
         bench.exited(.lost, at: 12)
         bench.begin(at: 13)
         #expect(bench.job.specification.image == .rootArchive(path: "/first"))
-        #expect(bench.job.stepRuns?.count == 1)
+        #expect(bench.job.progress.stepRuns.count == 1)
     }
 
     @Test mutating func aStepThatCannotStartFailsTheJob() {

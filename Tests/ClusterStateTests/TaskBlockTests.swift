@@ -21,7 +21,7 @@ struct TaskBlockTests {
         let state = bench.state
         guard
             let first = state.liveJobs.first(where: {
-                $0.state == .queued && !$0.isGated && $0.notBefore ?? time <= time
+                $0.state == .queued && !$0.isGated && $0.attempts.notBefore ?? time <= time
             })
         else { return [] }
         bench.apply(.job(.assign(job: first.id, node: node, reason: "It fits.", time: time)))

@@ -299,12 +299,12 @@ struct TrashedWorkTests {
         let first = bench.sealed(on: 1, consumed: .seconds(50), at: 10)
         let removal = CheckpointRemoval(job: id, generation: first, isForced: true, by: Bench.user, time: Bench.at(11))
         bench.apply(.checkpoint(.removeCheckpoint(removal)))
-        #expect(bench.job.goodCheckpoints.isEmpty && bench.state.retiringCheckpoints.isEmpty)
+        #expect(bench.job.checkpoints.good.isEmpty && bench.state.retiringCheckpoints.isEmpty)
         var ended = bench
         ended.lose(1, at: 12)
         ended.apply(.job(.requestCancel(job: id, grace: nil, by: Bench.user, time: Bench.at(13))))
         ended.apply(.restoring(1))
-        #expect(ended.job.state == .cancelled && ended.job.newestGoodCheckpoint?.generation == first)
+        #expect(ended.job.state == .cancelled && ended.job.checkpoints.newestGood?.generation == first)
         for second in [12.0, 13] { _ = bench.sealed(on: 1, consumed: .seconds(60), at: second) }
         #expect(bench.job.checkpoint(first)?.state == .retiring)
         #expect(bench.refusal(.restoring(1))?.code == .notFound)
@@ -316,12 +316,12 @@ struct TrashedWorkTests {
         let newest = bench.sealed(on: 1, consumed: .seconds(60), at: 11)
         bench.apply(.checkpoint(.requestRestore(job: id, generation: .beginning, by: Bench.user, time: Bench.at(12))))
         bench.exited(.signalled(number: 9, isOutOfMemory: false), consumed: .seconds(61), at: 13)
-        #expect(bench.job.resumption == nil)
+        #expect(bench.job.checkpoints.resumption == nil)
         #expect(bench.job.checkpoint(older)?.state == .retiring)
         #expect(bench.state.restorableTrash.items.map(\.content) == [.checkpoint(job: id, generation: newest)])
         bench.apply(.restoring(1))
         bench.apply(.checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: Bench.at(14))))
-        #expect(bench.job.resumption?.generation == newest)
+        #expect(bench.job.checkpoints.resumption?.generation == newest)
     }
 
     @Test mutating func `A running workspace takes a checkpoint into the trash, and comes back asleep`() throws {
@@ -343,7 +343,7 @@ struct TrashedWorkTests {
         ]
         for command in commands { bench.apply(command) }
         var entry = bench.entry(at: 0)
-        entry.generation = try #require(state.job(instance)).lastGeneration
+        entry.generation = try #require(state.job(instance)).checkpoints.lastGeneration
         entry.incarnation = first
         bench.apply(.checkpoint(.checkpointRecorded(job: instance, entry: entry, time: time)))
         #expect(state.trash.items.map(\.kind) == [.workspace])
@@ -353,7 +353,7 @@ struct TrashedWorkTests {
         bench.apply(.restoring(1))
         #expect(state.job(instance)?.isAsleep == true)
         bench.apply(.service(.wakeInstance(job: instance, time: time)))
-        #expect(state.job(instance)?.resumption?.generation == entry.generation)
+        #expect(state.job(instance)?.checkpoints.resumption?.generation == entry.generation)
     }
 }
 

@@ -12,7 +12,7 @@ struct UnknownCheckpointTests {
         bench.checkpoint(at: 10)
         var later = bench
         later.checkpoint(at: 20, consumed: .seconds(15))
-        newer = later.job.catalog[later.job.catalog.count - 1]
+        newer = later.job.checkpoints.catalog[later.job.checkpoints.catalog.count - 1]
         bench.state.begin(Recovery(lineage: 7, node: Bench.node, time: Bench.at(30)), member: 9)
     }
 
@@ -53,14 +53,14 @@ struct UnknownCheckpointTests {
 
     @Test mutating func `A job whose listed checkpoint is gone waits for the adoption, and resumes`() {
         bench.exited(.lost, at: 40)
-        let first = bench.job.catalog[0].generation
+        let first = bench.job.checkpoints.catalog[0].generation
         bench.apply(
             .checkpoint(.checkpointDamaged(job: Bench.id(1), generation: first, reason: "gone", time: Bench.at(41)))
         )
         #expect(bench.job.state == .suspended)
         bench.apply(adoption)
-        #expect(bench.job.resumption?.generation == newer.generation)
-        #expect(bench.job.ledger.total == .seconds(15))
+        #expect(bench.job.checkpoints.resumption?.generation == newer.generation)
+        #expect(bench.job.progress.ledger.total == .seconds(15))
         #expect(verdict() == .wanted)
         _ = bench.refusal(adoption)
     }

@@ -295,20 +295,20 @@ struct UserTests {
         // Before any leader has said so.
         #expect(users.keys(at: Bench.at(100_001)).isEmpty)
         bench.apply(.user(.lapseMemberships(time: Bench.at(100_000))))
-        #expect(bench.state.job(job)?.hold == nil)
+        #expect(bench.state.job(job)?.blockers.hold == nil)
         bench.apply(.user(.lapseMemberships(time: Bench.at(100_001))))
-        #expect(bench.state.job(job)?.hold != nil)
+        #expect(bench.state.job(job)?.blockers.hold != nil)
         logIn(at: 100_002)
-        #expect(bench.state.job(job)?.hold == nil && users.effectiveKey(id) == nil)
+        #expect(bench.state.job(job)?.blockers.hold == nil && users.effectiveKey(id) == nil)
     }
 
     @Test mutating func `A disabled user has no keys and gets none`() {
         logIn()
         let (id, job) = (token(), schedule())
         disable(true)
-        #expect(logIn() == nil && users.keys(at: Bench.at(3)).isEmpty && bench.state.job(job)?.hold != nil)
+        #expect(logIn() == nil && users.keys(at: Bench.at(3)).isEmpty && bench.state.job(job)?.blockers.hold != nil)
         disable(false)
-        #expect(users.effectiveKey(id) == nil && bench.state.job(job)?.hold == nil)
+        #expect(users.effectiveKey(id) == nil && bench.state.job(job)?.blockers.hold == nil)
         #expect(
             bench.refusal(.user(.disableUser(Bench.user, isDisabled: true, by: Bench.user, time: Bench.at(4)))) != nil
         )

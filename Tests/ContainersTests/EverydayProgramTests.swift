@@ -45,7 +45,7 @@ import Testing
     func `A writable mapping in the place of a read-only one is restored`(isPortable: Bool) async throws {
         try await TestNode.run { node in
             func request(_ id: String) -> StartRequest {
-                node.request(id, ["/probe", "remap"]) { $0.setup.isPortable = isPortable ? true : nil }
+                node.request(id, ["/probe", "remap"]) { $0.setup.isPortable = isPortable }
             }
             let first = try await node.runtime.start(request("a-1"))
             _ = try await node.line(of: first.id) { $0 == "mapped" }

@@ -29,7 +29,7 @@ struct CheckpointControlTests {
             }
             for agent in agents {
                 record = await agent.replica.state.job(job)
-                guard record?.state == .suspended, record?.newestGoodCheckpoint?.holders.count == min(2, agents.count)
+                guard record?.state == .suspended, record?.checkpoints.newestGood?.holders.count == min(2, agents.count)
                 else {
                     return false
                 }
@@ -37,7 +37,7 @@ struct CheckpointControlTests {
             return true
         }
         let found = try #require(record)
-        return (found, try #require(found.newestGoodCheckpoint))
+        return (found, try #require(found.checkpoints.newestGood))
     }
 
     private static func reference(_ job: JobRecord) -> WireJobReference {
@@ -85,11 +85,11 @@ struct CheckpointControlTests {
             let made = JobID(rawValue: reply.jobID)
             try await ClusterBench.until { await stranger.replica.state.job(made) != nil }
             let record = try #require(await stranger.replica.state.job(made))
-            #expect(record.state == .suspended && record.ledger.total == .seconds(5))
-            #expect(record.newestGoodCheckpoint?.node == agents[0].node, "the leader has sealed it")
+            #expect(record.state == .suspended && record.progress.ledger.total == .seconds(5))
+            #expect(record.checkpoints.newestGood?.node == agents[0].node, "the leader has sealed it")
             // Its copies follow as those of any checkpoint.
             try await ClusterBench.until {
-                await stranger.replica.state.job(made)?.newestGoodCheckpoint?.holders.count == 2
+                await stranger.replica.state.job(made)?.checkpoints.newestGood?.holders.count == 2
             }
             let added = try await Self.importing(tar, to: agents[0]) { $0.into = Self.reference(job) }
             #expect(added.generation == entry.generation.rawValue + 1 && added.jobName == "packed")
@@ -169,7 +169,7 @@ struct CheckpointControlTests {
             _ = try await agents[1].ask(.trashEmpty, WireTrashEmptyRequest.with { $0.name = "trash-1" })
             try await ClusterBench.until {
                 let isGone = agents.allSatisfy { $0.images.generations(of: job.id).isEmpty }
-                return await agents[0].replica.state.job(job.id)?.catalog.isEmpty == true && isGone
+                return await agents[0].replica.state.job(job.id)?.checkpoints.catalog.isEmpty == true && isGone
             }
             let list = try await agents[1].ask(
                 .checkpointList,

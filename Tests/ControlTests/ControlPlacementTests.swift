@@ -100,7 +100,7 @@ struct ControlPlacementTests {
             #expect(
                 failure?.message == "'solver' cannot be held at 64.00 vCPUs: the node has 2.00 for jobs; ask for less"
             )
-            #expect(try await control.bench.job(id).pinnedAllocation == nil)
+            #expect(try await control.bench.job(id).resources.pinnedAllocation == nil)
         }
     }
 }

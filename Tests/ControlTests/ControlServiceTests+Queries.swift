@@ -193,8 +193,8 @@ extension ControlServiceTests {
             try await opened
             #expect(reply.to == "far")
             let after = try await bench.job(id)
-            #expect(after.migration?.destination == far)
-            #expect(after.newestGoodCheckpoint != nil)
+            #expect(after.migrations.current?.destination == far)
+            #expect(after.checkpoints.newestGood != nil)
         }
     }
 }

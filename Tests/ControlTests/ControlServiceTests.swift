@@ -48,7 +48,7 @@ struct ControlServiceTests {
             #expect(failures.map { $0?.code } == [.forbidden, .forbidden, .forbidden, .forbidden, .forbidden])
             #expect(failures[0]?.message.contains("--role submit") == true)
             let record = try await control.bench.job(id)
-            #expect(record.state == .running && record.request == nil && record.pinnedAllocation == nil)
+            #expect(record.state == .running && record.request == nil && record.resources.pinnedAllocation == nil)
             #expect(await control.bench.replica.state.jobCount == 1)
             #expect(control.bench.registry.render().contains("godwit_requests_refused_total 5.0\n"))
         }

@@ -138,7 +138,7 @@ struct WireJobsTests {
         let granted = Command.job(.ledger(readings: [reading], time: Self.start + .seconds(90)))
         let begun = Self.run(until: 0, consumed: .zero, exit: nil)
         let running = try Self.record(Self.urgent, begun + [granted])
-        #expect(running.metDeadline == true)
+        #expect(running.progress.metDeadline == true)
         #expect(running.wireSummary(status: nil, now: Self.start + .seconds(95)).condition == "met")
         #expect(running.wireSummary(status: nil, now: Self.start + .seconds(101)).condition == "missed")
         var status = JobRuntimeStatus()

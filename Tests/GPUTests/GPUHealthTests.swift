@@ -12,7 +12,7 @@ import Testing
     private func outcomes(_ health: GPUHealth, at now: Timestamp = .epoch) -> [Outcome] {
         health.devices.map { device in
             guard let fault = health.fault(of: device, at: now) else { return .healthy }
-            return fault.keepsJobs == true ? .keepsJobs : .failed
+            return fault.keepsJobs ? .keepsJobs : .failed
         }
     }
 

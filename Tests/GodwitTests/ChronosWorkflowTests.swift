@@ -30,7 +30,7 @@ struct ChronosWorkflowTests {
             let workflow = try #require(try Workflow(document, folder: "/", now: .epoch))
             #expect(workflow.schedule?.when.hasSuffix("/PT1H") == true)
             #expect(workflow.jobs.map(\.name) == ["fetch.fetch", "fetch.load"])
-            #expect(workflow.jobs.map(\.after) == [nil, [.init(job: "fetch.fetch")]])
+            #expect(workflow.jobs.map(\.after) == [[], [.init(job: "fetch.fetch")]])
             #expect(workflow.jobs.allSatisfy { $0.schedule == nil && ($0.notify != nil) == leftOut.isEmpty })
         }
     }

@@ -25,7 +25,7 @@ struct ComposeProjectTests {
             let (left, right) = (own.specification, expected.specification)
             let place: Comment = "\(own.name) of \(sample)"
             #expect(Set(own.after) == Set(expected.after), place)
-            #expect(Set(own.afterStart ?? []) == Set(expected.afterStart ?? []), place)
+            #expect(Set(own.afterStart) == Set(expected.afterStart), place)
             #expect(left.command + left.arguments == right.command + right.arguments, place)
             #expect(left.environment == right.environment && left.volumes == right.volumes, place)
             #expect(left.image == right.image && left.service == right.service, place)

@@ -83,7 +83,7 @@ struct ForeignStackTests {
     ])
     func onlyTheRestartPolicyRepeatsAServiceThatHasSucceeded(keys: String, repeats: Bool) throws {
         let result = try convert(compose("a: {image: a, \(keys)}"))
-        #expect(try result.job("a").service?.restartsOnlyOnFailure == (repeats ? nil : true))
+        #expect(try result.job("a").service?.restartsOnlyOnFailure == !repeats)
         #expect(result.differences == [])
     }
 
@@ -162,11 +162,11 @@ struct ForeignStackTests {
             files: ["conf/a": "a", "app/main": "b", "a.ini": "c"]
         )
         let web = try result.job("web")
-        let inputs = web.files.inputs ?? []
+        let inputs = web.files.inputs
         #expect(result.differences == [])
         #expect(web.mounts == [], "a mount would take root away from the container")
-        #expect(inputs.filter { $0.isReadOnly == true }.map(\.target) == ["/etc/a", "/app/a.ini"])
-        #expect(inputs.filter { $0.goesIntoVolume == true }.map(\.target) == ["/app"])
+        #expect(inputs.filter { $0.isReadOnly }.map(\.target) == ["/etc/a", "/app/a.ini"])
+        #expect(inputs.filter { $0.goesIntoVolume }.map(\.target) == ["/app"])
         #expect(Set(web.volumes.map(\.name)) == ["shop-dir-app", "shop-web-app-modules", "shop-home-dir-saves"])
         #expect(try result.job("proxy").volumes.map(\.name) == ["shop-dir-app"])
         #expect(result.after("proxy") == ["web"])

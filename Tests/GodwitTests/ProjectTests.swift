@@ -66,7 +66,7 @@ struct ProjectTests {
         let awaited = DocumentWithBuilds.Image.awaited(Self.image, job: JobID(rawValue: "b1"))
         let text = try replacing(file, with: [awaited, .version(DatasetVersionID(Self.image, 1))])
         let jobs = try #require(try Workflow(read(text), folder: "/", now: .epoch)).jobs
-        #expect(jobs.first { $0.name == "w.last" }?.after?.map(\.job) == ["w.first", "b1"])
+        #expect(jobs.first { $0.name == "w.last" }?.after.map(\.job) == ["w.first", "b1"])
         #expect(jobs.first { $0.name == "w.first" }?.imageDataset == DatasetReference(Self.image, 1))
     }
 

@@ -64,7 +64,7 @@ struct SiteScriptTests {
 
     @Test func excludingEveryRequestedNodeIsRefused() throws {
         #expect(throws: DocumentProblems.self) { try convert("-w n1 -x n[1-2]") }
-        #expect(try convert("-w n1 -x n2").job.constraints.excludedNodes?.count == 1)
+        #expect(try convert("-w n1 -x n2").job.constraints.excludedNodes.count == 1)
     }
 
     @Test func aScriptMayTolerateAnOOMKill() throws {

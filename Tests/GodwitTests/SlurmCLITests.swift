@@ -175,7 +175,7 @@ struct SlurmCLITests {
     @Test func aSiteKeepsItsNamesAndFeatures() throws {
         let job = try convert("-p gpu_short -A LAB-CPU -C zen3|zen4&ssd")
         #expect(job.scheduling.queue?.rawValue == "gpu_short" && job.scheduling.account?.rawValue == "LAB-CPU")
-        #expect(job.constraints.labelAlternatives?.map { $0.map(\.key) } == [["ssd", "zen3"], ["ssd", "zen4"]])
+        #expect(job.constraints.labelAlternatives.map { $0.map(\.key) } == [["ssd", "zen3"], ["ssd", "zen4"]])
     }
 
     @Test func anAccountMayNameAProjectAndAnArrayHaveBrackets() throws {

@@ -66,7 +66,7 @@ struct HealthCheckTests {
     @Test func `The host of a check is its own, its route's or the address`() {
         func hosts(_ check: HealthCheck, _ routes: [ServiceRoute]) -> [Substring] {
             var probe = probe
-            probe.headers = check.addressed(to: routes).headers ?? []
+            probe.headers = check.addressed(to: routes).headers
             return probe.request("/").lowercased().split(whereSeparator: \.isNewline).filter { $0.hasPrefix("host") }
         }
         let route = ServiceRoute.http(host: "a.test", path: "/", certificate: nil)

@@ -38,9 +38,9 @@ struct HostAbilityTests {
         try await bench.propose(
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
-        let record = try await bench.until(id, "it waits") { $0.restoreRetry != nil }
-        #expect(record.restoreRetry?.reason.contains("does not support checkpoints") == true)
-        #expect(record.catalog.map(\.state) == [.complete])
+        let record = try await bench.until(id, "it waits") { $0.checkpoints.restoreRetry != nil }
+        #expect(record.checkpoints.restoreRetry?.reason.contains("does not support checkpoints") == true)
+        #expect(record.checkpoints.catalog.map(\.state) == [.complete])
         await bench.stop()
     }
 }

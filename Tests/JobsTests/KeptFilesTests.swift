@@ -47,7 +47,7 @@ struct KeptFilesTests {
             return OutputOutcome(report, of: record, key, enforcesStageOut: enforcesStageOut).failsJob
         }
         record.specification.files.stageOut = ["/a", "/b"].map { StagedOutput($0, to: .node(path: "/srv")) }
-        record.specification.files.stageOut?[1].isOptional = true
+        record.specification.files.stageOut[1].isOptional = true
         #expect(fails { $0.missingPaths = ["/a"] })
         #expect(!fails { $0.missingPaths = ["/b"] })
         #expect(!fails(enforcesStageOut: false) { $0.missingPaths = ["/a"] })

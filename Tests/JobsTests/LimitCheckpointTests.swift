@@ -39,7 +39,7 @@ struct LimitCheckpointTests {
         await bench.advance(25)
         #expect(bench.host.container(bench.key(id))?.alarm?.end == bench.time.now + .seconds(30))
         dump.open()
-        try await bench.until(id, "it has a checkpoint") { $0.newestGoodCheckpoint != nil }
+        try await bench.until(id, "it has a checkpoint") { $0.checkpoints.newestGood != nil }
         await bench.quiet()
         await bench.advance(1)
         #expect(bench.host.container(bench.key(id))?.alarm?.end == end)
@@ -55,7 +55,7 @@ struct LimitCheckpointTests {
             await bench.advance(1)
             await bench.quiet()
         }
-        let taken = try #require(try await bench.job(id).newestGoodCheckpoint?.taken)
+        let taken = try #require(try await bench.job(id).checkpoints.newestGood?.taken)
         #expect(taken < end - Duration.seconds(10))
         await bench.stop()
     }

@@ -28,12 +28,12 @@ struct MeasuringTests {
         let other = try await start("other")
         try await Bench.wait {
             await bench.advance(1)
-            return await bench.replica.state.job(other)?.reportedProgress?.fraction == 0.75
+            return await bench.replica.state.job(other)?.progress.reported?.fraction == 0.75
         }
         bench.host.end(bench.key(hung), .exited(code: 0))
         let record = try await bench.until(hung, "it completed") { $0.state == .completed }
-        #expect(record.reportedProgress == nil)
-        #expect(record.peakUsage?.memory == .mebibytes(100))
+        #expect(record.progress.reported == nil)
+        #expect(record.resources.peakUsage?.memory == .mebibytes(100))
         await bench.stop()
     }
 

@@ -75,9 +75,9 @@ extension NodeControllerAdoptionTests {
         bench.host.plant(Self.plan(bench.key(id)), isFrozen: true)
         try await bench.start()
         let record = try await bench.until(id, "it is there") {
-            $0.newestGoodCheckpoint != nil && $0.state == .running
+            $0.checkpoints.newestGood != nil && $0.state == .running
         }
-        #expect(record.newestGoodCheckpoint?.generation.rawValue == 2, "a generation is never used twice")
+        #expect(record.checkpoints.newestGood?.generation.rawValue == 2, "a generation is never used twice")
         #expect(record.request == nil)
         #expect(
             try await bench.sentences(id, .warned) == [
@@ -95,7 +95,7 @@ extension NodeControllerAdoptionTests {
         bench.host.plant(Self.plan(bench.key(id)), isFrozen: true)
         try await bench.start()
         let record = try await bench.job(id)
-        #expect(record.newestGoodCheckpoint?.consumed == .seconds(12))
+        #expect(record.checkpoints.newestGood?.consumed == .seconds(12))
         #expect(record.request == nil)
         #expect(record.state == .running)
         #expect(bench.host.container(bench.key(id))?.isFrozen == false)
@@ -110,7 +110,7 @@ extension NodeControllerAdoptionTests {
         await bench.gone(id)
         let record = try await bench.job(id)
         #expect(record.state == .suspended)
-        #expect(record.ledger.total == .seconds(12))
+        #expect(record.progress.ledger.total == .seconds(12))
         #expect(bench.host.running.isEmpty)
         #expect(!bench.host.journal.contains { $0.hasPrefix("thaw") })
         await bench.stop()
@@ -179,7 +179,7 @@ extension NodeControllerAdoptionTests {
         try await bench.start()
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.incarnation.rawValue == 2)
-        #expect(record.ledger.total == .seconds(20))
+        #expect(record.progress.ledger.total == .seconds(20))
         #expect(bench.host.container(bench.key(id, 2))?.images != nil)
         await bench.stop()
     }
@@ -199,9 +199,11 @@ extension NodeControllerAdoptionTests {
         bench.host.plant(Self.plan(bench.key(id)))
         try await bench.start()
         let record = try await bench.job(id)
-        #expect(record.catalog.map(\.state) == [.damaged, .damaged])
+        #expect(record.checkpoints.catalog.map(\.state) == [.damaged, .damaged])
         #expect(
-            record.catalog.map(\.damage) == ["its files are gone from the store.", "region 3 has a wrong checksum"]
+            record.checkpoints.catalog.map(\.damage) == [
+                "its files are gone from the store.", "region 3 has a wrong checksum",
+            ]
         )
         #expect(bench.images.generations(of: stranger) == [4])
         await bench.stop()
@@ -212,14 +214,14 @@ extension NodeControllerAdoptionTests {
         try await recordCheckpoint(bench, id, generation: 1, consumed: .seconds(20))
         bench.images.beAbsent("/checkpoints is empty: mount its disk.")
         try await bench.start()
-        let waiting = try await bench.until(id, "its restore waits") { $0.restoreRetry != nil }
+        let waiting = try await bench.until(id, "its restore waits") { $0.checkpoints.restoreRetry != nil }
         #expect(waiting.message.contains("/checkpoints is empty: mount its disk."))
-        #expect(waiting.catalog.map(\.state) == [.complete])
+        #expect(waiting.checkpoints.catalog.map(\.state) == [.complete])
         #expect(await bench.controller.storageProblem == "/checkpoints is empty: mount its disk.")
         bench.images.beAbsent(nil)
         await bench.advance(60)
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
-        #expect(record.ledger.total >= .seconds(20))
+        #expect(record.progress.ledger.total >= .seconds(20))
         #expect(try await !bench.sentences(id, .restored).isEmpty)
         #expect(await bench.controller.storageProblem == nil)
         await bench.stop()
@@ -240,7 +242,7 @@ extension NodeControllerAdoptionTests {
         }
         bench.host.end(bench.key(id), .exited(code: 0))
         let record = try await bench.until(id, "it completed") { $0.state == .completed }
-        #expect(record.ledger.total == .seconds(40))
+        #expect(record.progress.ledger.total == .seconds(40))
         #expect(record.incarnation.rawValue == 1)
         await bench.stop()
     }
@@ -263,11 +265,14 @@ extension NodeControllerAdoptionTests {
             }
             await bench.quiet()
             let record = try await bench.job(id)
-            #expect(record.ledger.total == .seconds(60 * Int64(incarnation)))
+            #expect(record.progress.ledger.total == .seconds(60 * Int64(incarnation)))
         }
         let record = try await bench.job(id)
-        #expect(record.ledger.total + record.lost <= used)
-        #expect(record.ledger.total + record.lost >= used - .seconds(12), "at most a write's period is unknown")
+        #expect(record.progress.ledger.total + record.progress.lost <= used)
+        #expect(
+            record.progress.ledger.total + record.progress.lost >= used - .seconds(12),
+            "at most a write's period is unknown"
+        )
         await bench.stop()
     }
 }

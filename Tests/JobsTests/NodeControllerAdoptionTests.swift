@@ -64,7 +64,7 @@ struct NodeControllerAdoptionTests {
         #expect(await bench.controller.runners[id]?.claim?.memory == .gibibytes(1))
         await bench.advance(6)
         // Every other pass writes it down.
-        let total = try await bench.job(id).ledger.total
+        let total = try await bench.job(id).progress.ledger.total
         #expect(total >= .seconds(32) && total <= .seconds(33), "it is counted on from what it had consumed")
         bench.host.end(bench.key(id), .exited(code: 0))
         try await bench.until(id, "it completed") { $0.state == .completed }
@@ -100,7 +100,7 @@ struct NodeControllerAdoptionTests {
         bench.host.plant(Self.plan(bench.key(id)), consumed: .seconds(42), exit: .exited(code: 0))
         try await bench.start()
         let record = try await bench.until(id, "it completed") { $0.state == .completed }
-        #expect(record.ledger.total == .seconds(42))
+        #expect(record.progress.ledger.total == .seconds(42))
         await bench.gone(id)
         #expect(bench.host.container(bench.key(id)) == nil)
         await bench.stop()
@@ -112,7 +112,7 @@ struct NodeControllerAdoptionTests {
         let (bench, id) = try await left(specification)
         bench.host.plant(Self.plan(bench.key(id)), exit: .exited(code: 9))
         try await bench.start()
-        try await bench.until(id, "it waits for its retry") { $0.state == .queued && $0.retriesUsed == 1 }
+        try await bench.until(id, "it waits for its retry") { $0.state == .queued && $0.attempts.retriesUsed == 1 }
         await bench.gone(id)
         await bench.advance(1)
         try await bench.until(id, "it runs again") { $0.state == .running && $0.incarnation.rawValue == 2 }
@@ -158,7 +158,7 @@ struct NodeControllerAdoptionTests {
         try await recordCheckpoint(bench, id, generation: 1, consumed: .seconds(20))
         try await bench.start()
         let record = try await bench.until(id, "it runs on") { $0.state == .running && $0.incarnation.rawValue == 2 }
-        #expect(record.ledger.total == .seconds(20))
+        #expect(record.progress.ledger.total == .seconds(20))
         #expect(bench.host.container(bench.key(id, 2))?.images != nil)
         await bench.stop()
     }
@@ -259,7 +259,7 @@ struct NodeControllerAdoptionTests {
     @Test func `The destination knows a job's usable vCPUs before it arrives`() async throws {
         let (bench, id) = try await beforeArrival()
         try await bench.start(link: Source())
-        try await bench.until(id, "its move is prepared") { $0.migration?.phase == .prepared }
+        try await bench.until(id, "its move is prepared") { $0.migrations.current?.phase == .prepared }
         #expect(await bench.controller.policyView(try await bench.job(id), in: ClusterState()).width == 0.25)
         await bench.stop()
     }
@@ -267,9 +267,9 @@ struct NodeControllerAdoptionTests {
     @Test func `A host without live migration declines a job, which stays where it is`() async throws {
         let (bench, id) = try await beforeArrival()
         try await bench.start(link: Source(), host: BareHost(bench.host))
-        let record = try await bench.until(id, "its migration is declined") { $0.migration == nil }
+        let record = try await bench.until(id, "its migration is declined") { $0.migrations.current == nil }
         #expect(record.state == .running && record.node != Bench.node)
-        #expect(record.failedMigrations?.reason == "\(UnsupportedHostFeature.migration)")
+        #expect(record.migrations.failed?.reason == "\(UnsupportedHostFeature.migration)")
         await bench.stop()
     }
 

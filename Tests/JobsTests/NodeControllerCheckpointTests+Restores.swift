@@ -23,14 +23,14 @@ extension NodeControllerCheckpointTests {
         await bench.gone(id)
         #expect(bench.host.running.isEmpty)
         #expect(!bench.host.journal.contains { $0.hasPrefix("thaw") }, "it ran on after its checkpoint")
-        #expect(try await bench.job(id).ledger.total == .seconds(5))
+        #expect(try await bench.job(id).progress.ledger.total == .seconds(5))
         await bench.advance(100)
         try await bench.propose(
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
         #expect(record.incarnation.rawValue == 2)
-        #expect(record.ledger.total == .seconds(5))
+        #expect(record.progress.ledger.total == .seconds(5))
         let container = try #require(bench.host.container(bench.key(id, 2)))
         #expect(container.images == "/memory/\(id)-2-restore/images")
         #expect(container.quota == 0.5)
@@ -44,8 +44,8 @@ extension NodeControllerCheckpointTests {
         await bench.advance(10)
         bench.host.end(bench.key(id, 2), .exited(code: 0))
         let ended = try await bench.until(id, "it completed") { $0.state == .completed }
-        #expect(ended.ledger.total == .seconds(10))
-        #expect(ended.lost == .zero)
+        #expect(ended.progress.ledger.total == .seconds(10))
+        #expect(ended.progress.lost == .zero)
         await bench.stop()
     }
 
@@ -101,8 +101,8 @@ extension NodeControllerCheckpointTests {
         let record = try await bench.until(id, "it runs again") {
             $0.state == .running && $0.incarnation.rawValue == 2
         }
-        #expect(record.ledger.total == .seconds(10))
-        #expect(record.lost == .seconds(7))
+        #expect(record.progress.ledger.total == .seconds(10))
+        #expect(record.progress.lost == .seconds(7))
         await bench.stop()
     }
 
@@ -117,8 +117,8 @@ extension NodeControllerCheckpointTests {
         await bench.advance(5)
         bench.host.lose(bench.key(id))
         let record = try await bench.until(id, "it runs on") { $0.state == .running && $0.incarnation.rawValue == 2 }
-        #expect(record.ledger.total == .seconds(10))
-        #expect(record.lost == .seconds(5))
+        #expect(record.progress.ledger.total == .seconds(10))
+        #expect(record.progress.lost == .seconds(5))
         #expect(
             try await bench.sentences(id, .restarted) == [
                 ExitDiagnosis(.lost, of: record).message
@@ -186,8 +186,8 @@ extension NodeControllerCheckpointTests {
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
-        #expect(record.ledger.total == .seconds(10))
-        #expect(record.catalog.map(\.state) == [.complete, .damaged])
+        #expect(record.progress.ledger.total == .seconds(10))
+        #expect(record.checkpoints.catalog.map(\.state) == [.complete, .damaged])
         #expect(bench.images.record(id, 2)?.damage?.contains("wrong checksum") == true)
         let warnings = try await bench.sentences(id, .warned)
         #expect(warnings.contains { $0.hasPrefix("Checkpoint 2 is damaged: ") && $0.contains("wrong checksum") })
@@ -228,8 +228,8 @@ extension NodeControllerCheckpointTests {
         bench.images.damageIndex(id, 1, "its index is empty")
         bench.host.lose(bench.key(id))
         let record = try await bench.until(id, "it runs anew") { $0.state == .running && $0.incarnation.rawValue > 1 }
-        #expect(record.ledger.total == .zero)
-        #expect(record.lost == .seconds(10))
+        #expect(record.progress.ledger.total == .zero)
+        #expect(record.progress.lost == .seconds(10))
         #expect(
             try await bench.sentences(id, .restarted).last?.hasSuffix(
                 "No older checkpoint is left, so it starts from the beginning. 10 s of CPU time is lost."
@@ -247,7 +247,7 @@ extension NodeControllerCheckpointTests {
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
-        #expect(record.ledger.total == .seconds(20))
+        #expect(record.progress.ledger.total == .seconds(20))
         let key = bench.key(id, 2)
         #expect(
             bench.host.journal.filter { $0.contains("\(key)") && !$0.hasPrefix("setAllocation") } == [
@@ -289,18 +289,18 @@ extension NodeControllerCheckpointTests {
         try await bench.propose(
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
         )
-        let waiting = try await bench.until(id, "it waits") { $0.restoreRetry?.tries == 1 }
+        let waiting = try await bench.until(id, "it waits") { $0.checkpoints.restoreRetry?.tries == 1 }
         #expect(waiting.state == .queued)
         await bench.released(id)
         await bench.advance(2)
-        try await bench.until(id, "it was tried again") { $0.restoreRetry?.tries == 2 }
+        try await bench.until(id, "it was tried again") { $0.checkpoints.restoreRetry?.tries == 2 }
         await bench.quiet()
         #expect(bench.host.running.isEmpty)
         await bench.advance(4)
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
-        #expect(record.ledger.total == .seconds(20), "the newest checkpoint was given up for a lack of room")
-        #expect(record.catalog.map(\.state) == [.complete, .complete])
-        #expect(record.restoreRetry == nil)
+        #expect(record.progress.ledger.total == .seconds(20), "the newest checkpoint was given up for a lack of room")
+        #expect(record.checkpoints.catalog.map(\.state) == [.complete, .complete])
+        #expect(record.checkpoints.restoreRetry == nil)
         #expect(
             try await bench.sentences(id, .warned) == [
                 "Waits to resume from checkpoint 2. No room in memory. It is retried automatically, at least once a minute; "

@@ -34,7 +34,7 @@ struct NodeControllerCheckpointTests {
             ]
         )
         let record = try await bench.job(id)
-        let entry = try #require(record.newestGoodCheckpoint)
+        let entry = try #require(record.checkpoints.newestGood)
         #expect(entry.generation.rawValue == 1)
         #expect(entry.consumed == .seconds(5), "half a vCPU for ten seconds")
         #expect(entry.node == Bench.node)
@@ -61,7 +61,7 @@ struct NodeControllerCheckpointTests {
             .checkpoint(.requestCheckpoint(job: id, stops: stops, by: Bench.user, time: bench.time.now))
         )
         let record = try await bench.until(id, "the failure is told") {
-            $0.lastCheckpointAttempt != nil && $0.state == .running
+            $0.checkpoints.lastAttempt != nil && $0.state == .running
         }
         await bench.quiet()
         let container = try #require(bench.host.container(bench.key(id)))
@@ -69,7 +69,7 @@ struct NodeControllerCheckpointTests {
         #expect(!container.isFrozen)
         #expect(container.quota == 0.5)
         #expect(record.request == nil, "a failed request is not repeated without end")
-        #expect(record.catalog.isEmpty)
+        #expect(record.checkpoints.catalog.isEmpty)
         #expect(bench.images.generations(of: id).isEmpty)
         let warning = try #require(try await bench.sentences(id, .warned).first)
         #expect(warning.hasPrefix("Checkpoint 1 failed: "))
@@ -96,7 +96,7 @@ struct NodeControllerCheckpointTests {
         try await bench.propose(
             .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
         )
-        try await bench.until(id, "it is given up") { $0.lastCheckpointAttempt != nil && $0.state == .running }
+        try await bench.until(id, "it is given up") { $0.checkpoints.lastAttempt != nil && $0.state == .running }
         await bench.quiet()
         #expect(bench.host.container(bench.key(id))?.isFrozen == false)
         #expect(bench.host.container(bench.key(id))?.quota == 0.5)
@@ -128,7 +128,7 @@ struct NodeControllerCheckpointTests {
         bench.host.end(bench.key(id), .exited(code: 0))
         let record = try await bench.until(id, "it completed") { $0.state == .completed }
         await bench.gone(id)
-        #expect(record.catalog.isEmpty)
+        #expect(record.checkpoints.catalog.isEmpty)
         #expect(bench.images.generations(of: id).isEmpty)
         await bench.stop()
     }
@@ -152,9 +152,9 @@ struct NodeControllerCheckpointTests {
         gate.open()
         try await bench.start()
         let record = try await bench.until(id, "it is there") {
-            $0.newestGoodCheckpoint != nil && $0.state == (stops ? .suspended : .running)
+            $0.checkpoints.newestGood != nil && $0.state == (stops ? .suspended : .running)
         }
-        #expect(record.newestGoodCheckpoint?.generation.rawValue == 2)
+        #expect(record.checkpoints.newestGood?.generation.rawValue == 2)
         #expect(try await bench.sentences(id, .warned) == ["Checkpoint 1 failed: the agent stops"])
         await bench.stop()
     }
@@ -209,7 +209,7 @@ struct NodeControllerCheckpointTests {
         bench.time.advance(.seconds(60))
         try await bench.start()
         let record = try await bench.until(id, "it runs on") { $0.state == .running }
-        #expect(record.ledger.total == .seconds(20), "it fell back to an older checkpoint")
+        #expect(record.progress.ledger.total == .seconds(20), "it fell back to an older checkpoint")
         await bench.stop()
     }
 
@@ -227,7 +227,7 @@ struct NodeControllerCheckpointTests {
         )
         _ = await bench.controller.applyNow(id)
         gate.open()
-        try await bench.until(id, "it is there") { $0.newestGoodCheckpoint != nil && $0.state == .running }
+        try await bench.until(id, "it is there") { $0.checkpoints.newestGood != nil && $0.state == .running }
         await bench.quiet()
         #expect(bench.host.container(bench.key(id))?.quota == 0.25)
         await bench.stop()
@@ -251,7 +251,7 @@ struct NodeControllerCheckpointTests {
         #expect([first, second].count { bench.host.container(bench.key($0))?.isFrozen == true } == 1)
         gate.open()
         for id in [first, second] {
-            try await bench.until(id, "it is there") { $0.newestGoodCheckpoint != nil && $0.state == .running }
+            try await bench.until(id, "it is there") { $0.checkpoints.newestGood != nil && $0.state == .running }
         }
         await bench.stop()
     }
@@ -268,14 +268,17 @@ struct NodeControllerCheckpointTests {
         for generation in 1...4 as ClosedRange<UInt32> {
             await bench.advance(9)
             await bench.quiet()
-            #expect(try await bench.job(id).lastGeneration.rawValue == generation - 1, "taken before it was due")
+            #expect(
+                try await bench.job(id).checkpoints.lastGeneration.rawValue == generation - 1,
+                "taken before it was due"
+            )
             await bench.advance(1)
             try await bench.until(id, "generation \(generation)") {
-                $0.newestGoodCheckpoint?.generation.rawValue == generation && $0.state == .running
+                $0.checkpoints.newestGood?.generation.rawValue == generation && $0.state == .running
             }
             await bench.quiet()
         }
-        try await bench.until(id, "the old ones are forgotten") { $0.catalog.count == 2 }
+        try await bench.until(id, "the old ones are forgotten") { $0.checkpoints.catalog.count == 2 }
         #expect(bench.images.generations(of: id) == [3, 4])
         await bench.stop()
     }
@@ -295,10 +298,10 @@ struct NodeControllerCheckpointTests {
         #expect(!bench.host.journal.contains { $0.hasPrefix("freeze") })
         bench.host.heal(.prepareCheckpoint)
         await bench.advance(160)
-        try await bench.until(id, "it is there") { $0.newestGoodCheckpoint != nil && $0.state == .running }
+        try await bench.until(id, "it is there") { $0.checkpoints.newestGood != nil && $0.state == .running }
         await bench.quiet()
         await bench.advance(10)
-        try await bench.until(id, "the next") { $0.newestGoodCheckpoint?.generation.rawValue == 6 }
+        try await bench.until(id, "the next") { $0.checkpoints.newestGood?.generation.rawValue == 6 }
         await bench.stop()
     }
 
@@ -310,11 +313,11 @@ struct NodeControllerCheckpointTests {
             if generation == 2 { bench.time.set(by: .seconds(-3600)) }
             await bench.advance(10)
             try await bench.until(id, "generation \(generation)") {
-                ($0.newestGoodCheckpoint?.generation.rawValue ?? 0) >= generation && $0.state == .running
+                ($0.checkpoints.newestGood?.generation.rawValue ?? 0) >= generation && $0.state == .running
             }
             await bench.quiet()
         }
-        #expect(try await bench.job(id).lastGeneration.rawValue <= 4, "it is taken without a pause")
+        #expect(try await bench.job(id).checkpoints.lastGeneration.rawValue <= 4, "it is taken without a pause")
         await bench.stop()
     }
 
@@ -326,7 +329,7 @@ struct NodeControllerCheckpointTests {
         try await bench.checkpoint(id)
         try await bench.checkpoint(id)
         try await bench.checkpoint(id)
-        try await bench.until(id, "only the newest is left") { $0.catalog.count == 1 }
+        try await bench.until(id, "only the newest is left") { $0.checkpoints.catalog.count == 1 }
         #expect(bench.images.generations(of: id) == [3])
         #expect(bench.log.text.split(separator: "\n").count { $0.contains("checkpoint.remove.failed") } == 1)
         await bench.stop()
@@ -362,7 +365,7 @@ struct NodeControllerCheckpointTests {
         try await bench.checkpoint(id)
         #expect(bench.images.generations(of: id) == [1, 2, 3])
         gate.open()
-        try await bench.until(id, "only the newest is left") { $0.catalog.count == 1 }
+        try await bench.until(id, "only the newest is left") { $0.checkpoints.catalog.count == 1 }
         #expect(bench.images.generations(of: id) == [3])
         await bench.stop()
     }

@@ -119,7 +119,7 @@ struct NodeControllerClaimTests {
         }
         bench.host.fail(.start, "No space left on device (ENOSPC)")
         let id = try await bench.submit(Bench.specification("first"))
-        try await bench.until(id, "it is handed back") { $0.notBefore != nil }
+        try await bench.until(id, "it is handed back") { $0.attempts.notBefore != nil }
         await bench.advance(5)
         let waiting = try await bench.until(id, "it waits") { $0.message.hasPrefix("Waits for disk space") }
         #expect(waiting.state == .queued)
@@ -247,7 +247,7 @@ struct NodeControllerClaimTests {
             .checkpoint(.requestRestore(job: first, generation: nil, by: Bench.user, time: bench.time.now))
         )
         let waiting = try await bench.until(first, "it waits") { $0.message.hasPrefix("Waits for memory") }
-        #expect(waiting.resumption != nil)
+        #expect(waiting.checkpoints.resumption != nil)
         await bench.stop()
     }
 

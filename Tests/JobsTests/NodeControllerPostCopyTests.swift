@@ -37,7 +37,7 @@ struct NodeControllerPostCopyTests {
         await bench.quiet()
         #expect(!bench.host.journal.contains { $0.hasPrefix("freeze") || $0.hasPrefix("prepareCheckpoint") })
         bench.host.endArrival(of: bench.key(id, 2), .complete)
-        _ = try await bench.until(id, "the checkpoint is taken") { $0.newestGoodCheckpoint?.generation.rawValue == 3 }
+        _ = try await bench.until(id, "the checkpoint is taken") { $0.checkpoints.newestGood?.generation.rawValue == 3 }
         #expect(try await bench.sentences(id, .restored).contains { $0.hasPrefix("All of its memory (") })
         let metrics = bench.registry.render()
         #expect(metrics.contains("godwit_restores_lazy_total 1.0\n"))
@@ -56,7 +56,7 @@ struct NodeControllerPostCopyTests {
             .requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now)
         )
         try await bench.propose(request)
-        try await bench.until(id, "it has a checkpoint") { $0.newestGoodCheckpoint != nil }
+        try await bench.until(id, "it has a checkpoint") { $0.checkpoints.newestGood != nil }
         await bench.quiet()
         try await bench.propose(
             .checkpoint(.requestRestore(job: id, generation: nil, by: Bench.user, time: bench.time.now))
@@ -66,11 +66,11 @@ struct NodeControllerPostCopyTests {
         bench.host.forgetJournal()
         try await bench.propose(request)
         let second = CheckpointGeneration(rawValue: 2)
-        try await bench.until(member, "it has locked") { $0.state == .checkpointing && $0.barrier == .open }
+        try await bench.until(member, "it has locked") { $0.state == .checkpointing && $0.checkpoints.barrier == .open }
         await bench.controller.reconcile([member])
         #expect(!bench.host.journal.contains { $0.hasPrefix("prepareCheckpoint") })
         bench.host.endArrival(of: bench.key(member, 2), .complete)
-        try await bench.until(id, "the checkpoint is whole") { $0.newestGoodCheckpoint?.generation == second }
+        try await bench.until(id, "the checkpoint is whole") { $0.checkpoints.newestGood?.generation == second }
         await bench.stop()
     }
 
@@ -86,7 +86,7 @@ struct NodeControllerPostCopyTests {
         }
         bench.host.endArrival(of: bench.key(id, 3), .complete)
         // The new container may have run since, for part of those five seconds.
-        #expect(record.ledger.endedContainersTime == .seconds(10))
+        #expect(record.progress.ledger.endedContainersTime == .seconds(10))
         #expect(record.checkpoint(CheckpointGeneration(rawValue: 2))?.state == .damaged)
         #expect(try await bench.sentences(id, .warned).contains { $0.contains("region 7 is not what was written") })
         await bench.stop()

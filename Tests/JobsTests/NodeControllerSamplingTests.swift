@@ -34,10 +34,10 @@ struct NodeControllerSamplingTests {
         let id = try await bench.running(Bench.deadline("solver", cpuTime: 10, within: 100))
         await bench.quiet()
         await bench.advance(9)
-        #expect(try await bench.job(id).metDeadline == nil)
+        #expect(try await bench.job(id).progress.metDeadline == nil)
         await bench.advance(1)
         let record = try await bench.job(id)
-        #expect(record.metDeadline == true)
+        #expect(record.progress.metDeadline == true)
         #expect(record.state == .running, "a job may run on after its objective")
         #expect(
             try await bench.sentences(id, .deadlineMet) == [
@@ -61,7 +61,7 @@ struct NodeControllerSamplingTests {
             let id = try await bench.running(Bench.deadline(name, cpuTime: 10, within: 100))
             await bench.quiet()
             await bench.advance(20)
-            #expect(try await bench.job(id).metDeadline == true)
+            #expect(try await bench.job(id).progress.metDeadline == true)
             await bench.advance(seconds)
             bench.host.end(bench.key(id), exit)
             try await bench.until(id, "it ended") { $0.state.isFinal }
@@ -135,7 +135,7 @@ struct NodeControllerSamplingTests {
         let samples = try await bench.store.samples(of: id, from: .epoch, limit: 100)
         #expect((4...5).contains(samples.count), "\(samples.count) points")
         try await bench.start()
-        #expect(try await bench.job(id).ledger.total == .seconds(20_000))
+        #expect(try await bench.job(id).progress.ledger.total == .seconds(20_000))
         await bench.stop()
     }
 
@@ -216,12 +216,12 @@ struct NodeControllerSamplingTests {
         let metric = "godwit_control_seconds_count"
         let passes = Self.count(of: metric, in: bench.registry.render())
         let points = try await bench.store.samples(of: id, from: .epoch, limit: 1000).count
-        let used = try await bench.job(id).ledger.total
+        let used = try await bench.job(id).progress.ledger.total
         bench.time.set(by: .seconds(-3600))
         await bench.advance(20)
         #expect(Self.count(of: metric, in: bench.registry.render()) >= passes + 20)
         #expect(try await bench.store.samples(of: id, from: .epoch, limit: 1000).count >= points + 15)
-        #expect(try await bench.job(id).ledger.total >= used + .seconds(15))
+        #expect(try await bench.job(id).progress.ledger.total >= used + .seconds(15))
         #expect(await bench.controller.runtimeStatus(of: id)?.consumedCPUTime == .seconds(30))
         #expect(await bench.controller.runtimeStatus(of: id)?.usage == 1)
         // The policy still takes the job for one that needs more than its half.

@@ -21,7 +21,7 @@ extension NodeControllerTests {
         _ = await bench.controller.applyNow(id)
         #expect(bench.host.container(bench.key(id))?.weight == 0.5)
         #expect(bench.host.journal == ["setAllocation \(bench.key(id)) 0.50"])
-        #expect(try await bench.job(id).allocation == 0.5)
+        #expect(try await bench.job(id).resources.allocation == 0.5)
 
         // A pass of the policy does not take it back.
         await bench.advance(3)

@@ -28,7 +28,7 @@ struct NodeControllerTests {
         await bench.advance(10)
         bench.host.end(bench.key(id), .exited(code: 0))
         let record = try await bench.until(id, "it completed") { $0.state == .completed }
-        #expect(record.ledger.total == .seconds(10))
+        #expect(record.progress.ledger.total == .seconds(10))
         #expect(record.message == "Completed after 10 s with 10 s of CPU time.")
         await bench.gone(id)
         #expect(bench.host.container(bench.key(id)) == nil)
@@ -162,7 +162,7 @@ struct NodeControllerTests {
         bench.host.change(bench.key(id)) { ($0.memoryKills, $0.isMachineOutOfMemory) = (2, true) }
         bench.host.end(bench.key(id), .signalled(number: 9, isOutOfMemory: false))
         let record = try await bench.until(id, "it runs again") { $0.incarnation.rawValue == 2 && $0.state == .running }
-        #expect(record.retriesUsed == 0)
+        #expect(record.attempts.retriesUsed == 0)
         #expect(
             try await bench.sentences(id, .warned) == [
                 "Node knot ran out of memory, so the kernel killed 2 of the job's processes. Run fewer jobs there, or give them "
@@ -199,7 +199,7 @@ struct NodeControllerTests {
         bench.host.change(bench.key(id)) { ($0.memoryKills, $0.isMachineOutOfMemory) = (1, true) }
         bench.host.end(bench.key(id), .signalled(number: 9, isOutOfMemory: false))
         let record = try await bench.until(id, "it runs again") { $0.incarnation.rawValue == 2 && $0.state == .running }
-        #expect(record.retriesUsed == 0)
+        #expect(record.attempts.retriesUsed == 0)
         await bench.stop()
     }
 
@@ -211,7 +211,7 @@ struct NodeControllerTests {
         bench.host.change(bench.key(id)) { ($0.memoryKills, $0.isMachineOutOfMemory) = (1, true) }
         bench.host.end(bench.key(id), .signalled(number: 9, isOutOfMemory: false))
         let record = try await bench.until(id, "it runs again") { $0.incarnation.rawValue == 2 && $0.state == .running }
-        #expect(record.retriesUsed == 0)
+        #expect(record.attempts.retriesUsed == 0)
         await bench.stop()
     }
 
@@ -236,7 +236,7 @@ struct NodeControllerTests {
                 specification.retries.backoff = .seconds(1)
             }
         )
-        try await bench.until(id, "it waits") { $0.state == .queued && $0.retriesUsed == 1 }
+        try await bench.until(id, "it waits") { $0.state == .queued && $0.attempts.retriesUsed == 1 }
         await bench.quiet()
         await bench.advance(1)
         try await bench.until(id, "it runs") { $0.state == .running }
@@ -274,11 +274,11 @@ struct NodeControllerTests {
         }
         let record = try await bench.until(id, "it completed") { $0.state == .completed }
         #expect(record.message == "Completed all 3 iterations with 30 s of CPU time.")
-        #expect(record.completedIterations == 3)
-        #expect(record.measuredIterations.map(\.duration) == [.seconds(10), .seconds(10), .seconds(10)])
-        #expect(record.measuredIterations.map(\.consumed) == [.seconds(10), .seconds(10), .seconds(10)])
+        #expect(record.progress.completedIterations == 3)
+        #expect(record.progress.measuredIterations.map(\.duration) == [.seconds(10), .seconds(10), .seconds(10)])
+        #expect(record.progress.measuredIterations.map(\.consumed) == [.seconds(10), .seconds(10), .seconds(10)])
         // One vCPU was used, another one was idle: two it could have run on.
-        for measurement in record.measuredIterations { #expect(abs(measurement.vcpus.rawValue - 2) < 0.01) }
+        for measurement in record.progress.measuredIterations { #expect(abs(measurement.vcpus.rawValue - 2) < 0.01) }
         await bench.gone(id)
         #expect(bench.host.running.isEmpty)
         await bench.stop()
@@ -297,9 +297,9 @@ struct NodeControllerTests {
         await bench.advance(3)
         bench.host.end(bench.key(id, 2), .exited(code: 1))
         let waiting = try await bench.until(id, "it waits") { $0.state == .queued }
-        #expect(waiting.completedIterations == 1)
-        #expect(waiting.ledger.total == .seconds(4))
-        #expect(waiting.lost == .seconds(3))
+        #expect(waiting.progress.completedIterations == 1)
+        #expect(waiting.progress.ledger.total == .seconds(4))
+        #expect(waiting.progress.lost == .seconds(3))
         await bench.gone(id)
         await bench.advance(1)
         try await bench.until(id, "it runs again") { $0.state == .running && $0.incarnation.rawValue == 3 }
@@ -307,7 +307,7 @@ struct NodeControllerTests {
         await bench.advance(4)
         bench.host.end(bench.key(id, 3), .exited(code: 0))
         let record = try await bench.until(id, "it completed") { $0.state == .completed }
-        #expect(record.ledger.total == .seconds(8))
+        #expect(record.progress.ledger.total == .seconds(8))
         await bench.stop()
     }
 
@@ -336,7 +336,7 @@ struct NodeControllerTests {
         #expect(!bench.host.running.contains { $0.job == id })
         await bench.released(id)
         let keptCount = record.keepsCheckpoint ? 1 : 0
-        try await bench.until(id, "its other checkpoints are deleted") { $0.catalog.count == keptCount }
+        try await bench.until(id, "its other checkpoints are deleted") { $0.checkpoints.catalog.count == keptCount }
         #expect(bench.images.generations(of: id).count == keptCount, "checkpoints of an ended job stayed")
         await bench.stop()
     }
@@ -450,7 +450,7 @@ struct NodeControllerTests {
         #expect(await bench.controller.storageProblem == nil)
         let after = try await bench.store.samples(of: id, from: .epoch, limit: 100).count
         #expect(after == before + 10, "\(before) points before, \(after) after")
-        #expect(try await bench.job(id).ledger.total >= .seconds(15))
+        #expect(try await bench.job(id).progress.ledger.total >= .seconds(15))
         await bench.stop()
     }
 

@@ -31,7 +31,7 @@ struct NodeFaultTests {
             await bench.advance(1)
             return try await bench.job(id).state == .running && !monitor.hasFaults
         }
-        #expect(try await bench.job(id).retriesUsed == 0)
+        #expect(try await bench.job(id).attempts.retriesUsed == 0)
         await bench.stop()
     }
 
@@ -48,7 +48,7 @@ struct NodeFaultTests {
             await bench.advance(1)
             return try await bench.job(id).state == (pause == .zero ? .running : .queued)
         }
-        #expect(try await bench.job(id).retriesUsed == 0)
+        #expect(try await bench.job(id).attempts.retriesUsed == 0)
         await bench.stop()
     }
 
@@ -70,7 +70,7 @@ struct NodeFaultTests {
             await bench.advance(1)
             return try await bench.job(id).state == .running && !monitor.hasFaults
         }
-        #expect(try await bench.job(id).retriesUsed == 0)
+        #expect(try await bench.job(id).attempts.retriesUsed == 0)
         await bench.stop()
     }
 

@@ -57,8 +57,8 @@ struct OOMKillTests {
         try await bench.propose(
             .checkpoint(.requestCheckpoint(job: id, stops: false, by: Bench.user, time: bench.time.now))
         )
-        let record = try await bench.until(id, "the checkpoint is over") { $0.lastCheckpointAttempt != nil }
-        #expect(record.catalog.isEmpty)
+        let record = try await bench.until(id, "the checkpoint is over") { $0.checkpoints.lastAttempt != nil }
+        #expect(record.checkpoints.catalog.isEmpty)
         await bench.stop()
     }
 }

@@ -31,7 +31,7 @@ struct StateWriterTests {
         bench.host.forgetJournal()
         await tick(25)
         #expect(bench.host.journal.contains { $0.hasPrefix("setAllocation") })
-        #expect(try await bench.job(other).ledger.total == .zero)
+        #expect(try await bench.job(other).progress.ledger.total == .zero)
 
         bench.host.end(bench.key(id), .exited(code: 0))
         try await Bench.wait { await bench.controller.runners[id]?.isRunning == false }
@@ -40,7 +40,7 @@ struct StateWriterTests {
         await bench.quiet()
         // Only the reading of the twentieth second knows that moment; the exit came ten seconds later.
         #expect(try await bench.sentences(id, .deadlineMet).first?.contains(Duration.seconds(80).text) == true)
-        #expect(try await bench.job(other).ledger.total == .seconds(30))
+        #expect(try await bench.job(other).progress.ledger.total == .seconds(30))
         await bench.stop()
     }
 

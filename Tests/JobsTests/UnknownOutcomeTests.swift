@@ -44,7 +44,7 @@ struct UnknownOutcomeTests {
         let record = try await bench.job(id)
         try await timeOutReport { await bench.controller.runner(for: id).checkpoint(record, bench.key(id)) }
         let after = try await bench.job(id)
-        #expect(after.state == .running && after.goodCheckpoints.map(\.generation.rawValue) == [1])
+        #expect(after.state == .running && after.checkpoints.good.map(\.generation.rawValue) == [1])
         await bench.stop()
     }
 

@@ -50,7 +50,7 @@ struct CheckpointEvictionPlanTests {
         #expect(Self.released(plan).map(\.generation) == [1])
         #expect(Self.released(plan).allSatisfy { $0.job == Bench.id(1) })
         for command in plan { bench.apply(command) }
-        #expect(bench.state.job(Bench.id(1))?.goodCheckpoints.map(\.generation.rawValue) == [2, 3, 4])
+        #expect(bench.state.job(Bench.id(1))?.checkpoints.good.map(\.generation.rawValue) == [2, 3, 4])
     }
 
     @Test("what a job needs stays, however full the node is")

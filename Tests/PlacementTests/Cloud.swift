@@ -92,7 +92,7 @@ struct Cloud {
         let awaited = other.flatMap(state.job).map {
             DependencyStatus(job: $0.id, name: $0.specification.name, on: .success)
         }
-        job.after = awaited.map { [.init(job: $0.name, on: $0.on)] }
+        job.after = awaited.map { [.init(job: $0.name, on: $0.on)] } ?? []
         var submission = Submission(id: Bench.id(drawn), specification: job, submitter: Bench.user, time: time)
         submission.admission = Placement.admission(
             withMachineFor: PlacementCandidate(id: submission.id, specification: job, now: time),

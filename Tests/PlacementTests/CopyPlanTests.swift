@@ -17,7 +17,7 @@ extension Bench {
         guard let record = state.job(id), let node = record.node else { return }
         apply(.checkpoint(.beginCheckpoint(job: record.id, incarnation: record.incarnation, time: Self.at(seconds))))
         let entry = CatalogEntry(
-            generation: record.lastGeneration.next,
+            generation: record.checkpoints.lastGeneration.next,
             taken: Self.at(seconds),
             node: node,
             incarnation: record.incarnation,
@@ -47,7 +47,7 @@ extension Bench {
     /// Every node that is to fetch a copy has it.
     mutating func fetchAll(at seconds: Double) {
         for job in state.jobs {
-            for entry in job.catalog {
+            for entry in job.checkpoints.catalog {
                 for node in entry.wantedCopies {
                     apply(
                         .copy(.copyHeld(job: job.id, generation: entry.generation, node: node, time: Self.at(seconds)))
@@ -72,7 +72,7 @@ extension Bench {
         )
     }
 
-    func newest(_ number: Int) -> CatalogEntry? { state.job(Self.id(number))?.catalog.last }
+    func newest(_ number: Int) -> CatalogEntry? { state.job(Self.id(number))?.checkpoints.catalog.last }
 }
 
 struct CopyPlanTests {
@@ -130,7 +130,7 @@ struct CopyPlanTests {
         for second in [20.0, 30.0] {
             let likely = CopyPlan().likelyHolders(
                 of: try record(bench),
-                taking: try record(bench).lastGeneration.next,
+                taking: try record(bench).checkpoints.lastGeneration.next,
                 in: bench.state,
                 now: Bench.at(second)
             )
@@ -281,10 +281,10 @@ struct CopyPlanTests {
         bench.sealed(1, at: 10)
         bench.sealed(1, at: 20)
         bench.copyPlan(at: 21)
-        #expect(bench.state.job(Bench.id(1))?.catalog.map(\.wantedCopies.count) == [0, 1])
+        #expect(bench.state.job(Bench.id(1))?.checkpoints.catalog.map(\.wantedCopies.count) == [0, 1])
         bench.fetchAll(at: 22)
         bench.copyPlan(at: 23)
-        #expect(bench.state.job(Bench.id(1))?.catalog.map(\.wantedCopies.count) == [1, 0])
+        #expect(bench.state.job(Bench.id(1))?.checkpoints.catalog.map(\.wantedCopies.count) == [1, 0])
     }
 
     @Test(

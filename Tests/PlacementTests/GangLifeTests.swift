@@ -55,7 +55,10 @@ struct GangLifeTests {
         var usage = bench.endMember(0, .exited(code: 0), at: 3602)?.usage ?? []
         #expect(gang?.state == .running)
         usage += bench.endMember(1, .exited(code: 0), at: 3602)?.usage ?? []
-        #expect(gang?.state == .completed && gang?.ledger.total == .seconds(2) && states == [.completed, .completed])
+        #expect(
+            gang?.state == .completed && gang?.progress.ledger.total == .seconds(2)
+                && states == [.completed, .completed]
+        )
         #expect(usage.map(\.amounts.jobs).reduce(0, +) == 1)
         #expect(usage.map(\.amounts.cpuHours).reduce(0, +) == 8)
     }
@@ -73,7 +76,7 @@ struct GangLifeTests {
         bench.endMember(0, .exited(code: 1), at: 10)
         #expect(bench.plan(at: 50).isEmpty)
         bench.endMember(1, .exited(code: 7), at: 9)
-        #expect(gang?.retriesUsed == 1 && gang?.lastExit == .exited(code: 7))
+        #expect(gang?.attempts.retriesUsed == 1 && gang?.lastExit == .exited(code: 7))
         bench.runGang(1, at: 60)
         #expect(gang?.state == .running && gang?.runTime(at: Bench.at(70)) == .seconds(10))
     }
@@ -87,7 +90,7 @@ struct GangLifeTests {
         } else {
             bench.endMember(1, .signalled(number: 9, isOutOfMemory: false), at: 10.2)
         }
-        #expect(gang?.state == .queued && gang?.retriesUsed == 0)
+        #expect(gang?.state == .queued && gang?.attempts.retriesUsed == 0)
     }
 
     @Test mutating func `A kill after the grace is neither a loss nor a timeout`() {

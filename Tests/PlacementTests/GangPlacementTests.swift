@@ -51,7 +51,7 @@ struct GangPlacementTests {
         for (number, node, isExclusive) in [(1, 1, true), (2, 1, false), (3, 2, false), (4, 2, true)] {
             bench.job(number) {
                 $0.constraints.nodes = [Bench.node(node)]
-                $0.container.isExclusive = isExclusive ? true : nil
+                $0.container.isExclusive = isExclusive
             }
             bench.plan()
         }

@@ -20,7 +20,7 @@ struct LicenceTests {
 
     private mutating func submit(_ number: Int, needs count: Int, limit: Int? = nil) {
         bench.job(number, at: Double(number) / 100) {
-            $0.resources.licences = count > 0 ? Self.licences(count) : nil
+            $0.resources.licences = count > 0 ? Self.licences(count) : []
             $0.scheduling.timeLimit = limit.map { .seconds($0) }
         }
     }

@@ -64,7 +64,7 @@ struct MemoryPlanTests {
         start()
         exceed()
         #expect(job?.memoryLimit == .mebibytes(3150))
-        #expect(job?.memoryShortage == nil)
+        #expect(job?.resources.memoryShortage == nil)
         #expect(job?.message == "Runs.")
         let repeated = bench.state.apply(shortage())
         #expect(repeated.refusal != nil)
@@ -98,7 +98,7 @@ struct MemoryPlanTests {
         start(2, gibibytes: 6)
         bench.node(2)
         exceed()
-        #expect(job?.migration?.destination == Bench.node(2))
+        #expect(job?.migrations.current?.destination == Bench.node(2))
         #expect(job?.memoryLimit == .mebibytes(3150))
         #expect(job?.memoryLimit(of: Incarnation(rawValue: 1)) == .gibibytes(2))
         let time = Bench.at(11)
@@ -112,7 +112,7 @@ struct MemoryPlanTests {
         start(gibibytes: 7)
         bench.node(2) { $0.memory = .gibibytes(32) }
         exceed(mebibytes: 7200)
-        #expect(job?.migration?.destination == Bench.node(2))
+        #expect(job?.migrations.current?.destination == Bench.node(2))
     }
 
     @Test mutating func oneJobWaitsWithACheckpointAndTheOtherGetsItsMemory() {
@@ -123,7 +123,7 @@ struct MemoryPlanTests {
         #expect(bench.state.job(Bench.id(2))?.request == nil)
         bench.sealed(1, at: 11)
         #expect(job?.state == .queued)
-        #expect(job?.resumption != nil)
+        #expect(job?.checkpoints.resumption != nil)
         #expect(job?.memoryLimit == .mebibytes(3150))
         grow(at: 12)
         #expect(bench.state.job(Bench.id(2))?.memoryLimit == .mebibytes(8192 - 819))
@@ -138,7 +138,7 @@ struct MemoryPlanTests {
         #expect(job?.state == .stopping)
         end()
         #expect(job?.state == .queued)
-        #expect(job?.retriesUsed == 0)
+        #expect(job?.attempts.retriesUsed == 0)
         #expect(job?.memoryLimit == .gibibytes(4))
     }
 
@@ -167,7 +167,7 @@ struct MemoryPlanTests {
         bench.apply(shortage())
         let resize = Resize(job: Bench.id(1), memory: .gibibytes(5), by: Bench.user, time: Bench.at(11))
         bench.apply(.job(.requestResize(resize)))
-        #expect(job?.memoryShortage == nil)
+        #expect(job?.resources.memoryShortage == nil)
         #expect(job?.memoryLimit == .gibibytes(5))
     }
 

@@ -83,7 +83,7 @@ struct MigrationPlanTests {
         #expect(plan.commands(bench.state, now: Bench.at(2)).isEmpty)
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3))))
         for command in plan.commands(bench.state, now: Bench.at(3)) { bench.apply(command) }
-        #expect(bench.state.liveJobs.count { $0.migration != nil } == 2)
+        #expect(bench.state.liveJobs.count { $0.migrations.current != nil } == 2)
         #expect(plan.commands(bench.state, now: Bench.at(4)).isEmpty, "two are on their way")
         #expect(DrainPlan().commands(bench.state, now: Bench.at(4)).isEmpty, "who can move needs no checkpoint")
         let messages = bench.departures(at: 4)
@@ -99,7 +99,7 @@ struct MigrationPlanTests {
         bench.runningJob(4, on: 2) { $0.resources.memory = .gibibytes(1) }
         bench.apply(.node(.drain(node: Bench.node(1), restartsJobs: false, by: Bench.user, time: Bench.at(3))))
         for command in MigrationPlan().commands(bench.state, now: Bench.at(3)) { bench.apply(command) }
-        #expect(bench.state.liveJobs.count { $0.migration?.destination == Bench.node(2) } == 1)
-        #expect(bench.state.liveJobs.count { $0.migration != nil } == 1)
+        #expect(bench.state.liveJobs.count { $0.migrations.current?.destination == Bench.node(2) } == 1)
+        #expect(bench.state.liveJobs.count { $0.migrations.current != nil } == 1)
     }
 }

@@ -86,6 +86,6 @@ struct NetworkMigrationTests {
         let commands = MigrationPlan().commands(state, now: now)
         #expect(commands.count == 1)
         for command in commands { #expect(state.apply(command).refusal == nil) }
-        #expect(state.job(Self.job)?.migration?.destination == Self.node(2))
+        #expect(state.job(Self.job)?.migrations.current?.destination == Self.node(2))
     }
 }

@@ -105,7 +105,7 @@ struct OverflowPlanTests {
         #expect(places == [.batch])
         try runFirst(from: 130, to: 190, killed)
         #expect(first?.state == .failed)
-        #expect(first?.retriesUsed == 0)
+        #expect(first?.attempts.retriesUsed == 0)
         #expect(first?.callPlace == .batch)
     }
 

@@ -51,7 +51,7 @@ struct PilotTests {
         let job = submitEndless()
         cloud.run(1500)
         #expect(cloud.state.job(job)?.incarnation.rawValue == 3, "\(cloud.decisions)")
-        #expect(cloud.state.job(job)?.newestGoodCheckpoint?.holders.contains(Bench.node(1)) == true)
+        #expect(cloud.state.job(job)?.checkpoints.newestGood?.holders.contains(Bench.node(1)) == true)
     }
 
     @Test mutating func aPreemptedPilotIsDrained() {

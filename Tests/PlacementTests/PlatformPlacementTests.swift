@@ -191,7 +191,7 @@ struct PlatformPlacementTests {
         bench.plan(at: 9_002)
         let job = bench.state.job(Bench.id(1))
         #expect(bench.place(of: 1) == nil)
-        #expect(job?.resumption?.generation == CheckpointGeneration(rawValue: 1))
+        #expect(job?.checkpoints.resumption?.generation == CheckpointGeneration(rawValue: 1))
         #expect(
             job?.message
                 == "Waits for a node that can go on from checkpoint 1: node1 has processors without avx512f, avx512vl, which the "
@@ -218,7 +218,7 @@ struct PlatformPlacementTests {
             $0.objective = .cpuTime(amount: .seconds(60), frame: .seconds(6000))
         }
         bench.plan(at: 101)
-        #expect(bench.state.job(Bench.id(1))?.resumption != nil)
+        #expect(bench.state.job(Bench.id(1))?.checkpoints.resumption != nil)
         #expect(bench.place(of: 1) == nil)
     }
 }

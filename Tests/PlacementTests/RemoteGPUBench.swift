@@ -66,7 +66,7 @@ struct RemoteGPUBench {
     func job(_ number: Int) throws -> JobRecord { try #require(state.job(Bench.id(number))) }
 
     func server(of number: Int) throws -> JobRecord {
-        let id = try #require(try job(number).remoteGPU?.peer)
+        let id = try #require(try job(number).resources.remoteGPU?.peer)
         return try #require(state.job(id))
     }
 

@@ -35,8 +35,8 @@ struct RemoteGPUTests {
         #expect(server.specification.scheduling.timeLimit == .seconds(4500))
         #expect(client.node == Bench.node(1))
         #expect(client.demand.gpus == 0)
-        #expect(client.remoteGPU?.isReady == true)
-        #expect(client.remoteGPU?.peerAddress == server.address?.address)
+        #expect(client.resources.remoteGPU?.isReady == true)
+        #expect(client.resources.remoteGPU?.peerAddress == server.address?.address)
     }
 
     @Test mutating func aShareThatNoDeviceCouldHoldIsNotSaidToWaitForAFreeOne() throws {
@@ -135,7 +135,7 @@ struct RemoteGPUTests {
         // A program that ends in good order on its stop signal has still not done its work.
         cluster.end(try cluster.job(0), .exited(code: 0))
         #expect(try cluster.job(0).state == .queued)
-        #expect(try cluster.job(0).retriesUsed == 0)
+        #expect(try cluster.job(0).attempts.retriesUsed == 0)
         cluster.plan()
         #expect(try cluster.server(of: 0).id != server.id)
     }
@@ -215,8 +215,8 @@ struct RemoteGPUTests {
             }
             serverCount = max(serverCount, cluster.servers.count)
             for job in cluster.state.liveJobs where job.state != .stopping {
-                let peer = job.remoteGPU.flatMap { cluster.state.job($0.peer) }
-                let isPaired = peer?.remoteGPU?.peer == job.id && peer?.assignment != nil
+                let peer = job.resources.remoteGPU.flatMap { cluster.state.job($0.peer) }
+                let isPaired = peer?.resources.remoteGPU?.peer == job.id && peer?.assignment != nil
                 #expect(isPaired == (job.assignment != nil), "step \(step): \(job.specification.name)")
                 if job.isGPUServer { #expect(job.assignment != nil, "step \(step)") }
             }

@@ -48,7 +48,7 @@ struct SharedDeadlineTests {
         node.run(15)
         node.changeLeader()
         node.run(seconds - 15)
-        #expect(try node.job("scans").metDeadline == true)
+        #expect(try node.job("scans").progress.metDeadline == true)
         #expect(node.mostPinned == vcpus)
     }
 
@@ -85,7 +85,7 @@ struct SharedDeadlineTests {
         #expect(try node.job("scans").sharedVerdict?.verdict == .feasible)
         node.saturate()
         node.run(84)
-        #expect(try node.job("scans").metDeadline == true)
+        #expect(try node.job("scans").progress.metDeadline == true)
     }
 
     @Test mutating func anArrayThatDeclaresTooLittleIsAtRiskEarly() throws {
@@ -105,7 +105,7 @@ struct SharedDeadlineTests {
         #expect(throws: Refusal.self) { try update("load", frame: 500) }
         #expect(try update("load", cpuTime: 30).verdict?.verdict == .infeasible)
         node.run(50)
-        #expect(try node.job("etl").metDeadline == true)
+        #expect(try node.job("etl").progress.metDeadline == true)
     }
 
     @Test(arguments: [nil, 8] as [Int?])
@@ -129,7 +129,7 @@ struct SharedDeadlineTests {
         let change = try update("scans", frame: 65)
         node.bench.apply(.steer(.changeObjective(change)))
         node.run(65)
-        #expect(try node.job("scans").metDeadline == true)
+        #expect(try node.job("scans").progress.metDeadline == true)
     }
 
     @Test mutating func anUpdateOfARunningJobCountsItsRemainingWork() throws {

@@ -18,7 +18,7 @@ struct ServiceWorld {
     private static let proxies = nodes.prefix(2)
 
     var settings = ServiceSettings()
-    var secrets: [SecretUse]?
+    var secrets: [SecretUse] = []
     var gpus = 0
     var volumes: [VolumeMount] = []
     /// The folders of the image's `VOLUME`.
@@ -184,7 +184,7 @@ struct ServiceWorld {
         let id = job.id
         let incarnation = job.incarnation
         switch job.state {
-        case .queued where job.notBefore ?? now <= now:
+        case .queued where job.attempts.notBefore ?? now <= now:
             // The node may have been drained or lost since the assignment.
             _ = state.apply(.job(.begin(job: id, node: node, time: now)))
         case .starting where !job.specification.unkeptFolders(among: imageVolumes).isEmpty:
@@ -217,7 +217,7 @@ struct ServiceWorld {
         must(.checkpoint(.beginCheckpoint(job: job.id, incarnation: job.incarnation, time: now)))
         if stallsCheckpoints { return }
         if failsCheckpoints {
-            let generation = job.lastGeneration.next
+            let generation = job.checkpoints.lastGeneration.next
             return must(
                 .checkpoint(
                     .checkpointFailed(
@@ -231,7 +231,7 @@ struct ServiceWorld {
             )
         }
         let entry = CatalogEntry(
-            generation: state.job(job.id)?.lastGeneration ?? job.lastGeneration,
+            generation: state.job(job.id)?.checkpoints.lastGeneration ?? job.checkpoints.lastGeneration,
             taken: now,
             node: node,
             incarnation: job.incarnation,
@@ -265,7 +265,7 @@ struct ServiceWorld {
         traffic.waiting = hasTraffic && !service.instances.contains(where: isReachable) ? 1 : 0
         var report = ServiceReport()
         report.period = Self.tick
-        report.usedAddresses = usesAddress ? state.stableAddress(of: service).map { [$0] } : nil
+        report.usedAddresses = usesAddress ? state.stableAddress(of: service).map { [$0] } ?? [] : []
         report.proxy = Self.proxies.contains(proxy) ? [service.record.id: traffic] : nil
         for job in service.instances where job.node == proxy && job.instance?.retirement != nil {
             report.usage[job.id, default: InstanceUsage()].connections = directConnections

@@ -60,7 +60,7 @@ struct SleepTests {
         world.usesAddress = true
         world.run(1)
         let job = try #require(world.instances.first)
-        let generation = try #require(job.openCheckpoint?.generation)
+        let generation = try #require(job.checkpoints.open?.generation)
         #expect(job.instance?.cancelsSleep == true)
         #expect(world.serving == [])
         let entry = CatalogEntry(
@@ -84,7 +84,7 @@ struct SleepTests {
         let after = try #require(world.state.job(job.id))
         #expect(after.isServing)
         #expect(after.request == nil)
-        #expect(after.instance?.cancelsSleep == nil)
+        #expect(after.instance?.cancelsSleep != true)
         #expect((after.incarnation != job.incarnation) == isTooLate)
     }
 }

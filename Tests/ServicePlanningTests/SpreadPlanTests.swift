@@ -14,6 +14,8 @@ struct SpreadPlanTests {
         let early = plan.command(world.state, suspects: [], now: world.now)
         #expect(early == nil)
         if let command = plan.command(world.state, suspects: [], now: world.now + .seconds(20)) { world.must(command) }
-        #expect(world.instances.compactMap(\.migration?.destination) == (isCrowded ? [ServiceWorld.nodes[3]] : []))
+        #expect(
+            world.instances.compactMap(\.migrations.current?.destination) == (isCrowded ? [ServiceWorld.nodes[3]] : [])
+        )
     }
 }

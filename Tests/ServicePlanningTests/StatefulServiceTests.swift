@@ -33,7 +33,7 @@ struct StatefulServiceTests {
     @Test(arguments: [false, true], [false, true])
     func `An update overlaps two writers only on a shared volume`(isShared: Bool, isOfEarlierRelease: Bool) {
         var world = running {
-            $0.volumes[0].isShared = isShared ? true : nil
+            $0.volumes[0].isShared = isShared
             $0.skipsAdmission = isOfEarlierRelease
         }
         world.apply()

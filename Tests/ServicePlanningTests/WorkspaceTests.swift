@@ -64,7 +64,7 @@ struct WorkspaceTests {
     @Test mutating func `It keeps running when its checkpoint fails, and tries again after its idle time`() {
         world.failsCheckpoints = true
         set(awake: false, for: 8)
-        #expect(world.serving == [1] && world.instances.first?.failedCheckpoints == 1)
+        #expect(world.serving == [1] && world.instances.first?.checkpoints.failures == 1)
         world.failsCheckpoints = false
         world.run(8)
         #expect(states == [.suspended])
@@ -82,7 +82,7 @@ struct WorkspaceTests {
         set(awake: false, for: 3)
         world.must(.node(.nodeLost(node: node, reason: "silent", time: world.now)))
         set(awake: true, for: 5)
-        #expect(states == [.queued] && world.instances.first?.resumption != nil)
+        #expect(states == [.queued] && world.instances.first?.checkpoints.resumption != nil)
         world.register(node)
         world.run(3)
         #expect(states == [.running])

@@ -18,19 +18,20 @@ import Transport
 @Suite(.timeLimit(.minutes(5)))
 struct CheckpointReplicatorTests {
     private static func taken(_ job: JobID, on agents: [ClusterAgent]) async throws -> CatalogEntry {
-        let before = await agents[0].replica.state.job(job)?.lastGeneration ?? CheckpointGeneration(rawValue: 0)
+        let before =
+            await agents[0].replica.state.job(job)?.checkpoints.lastGeneration ?? CheckpointGeneration(rawValue: 0)
         var entry: CatalogEntry?
         try await ClusterBench.until {
             // Again where a leader was lost meanwhile, and the checkpoint with it.
             if let seen = await agents[0].replica.state.job(job), seen.state == .running, seen.request == nil,
-                seen.newestGoodCheckpoint.map({ $0.generation <= before }) ?? true
+                seen.checkpoints.newestGood.map({ $0.generation <= before }) ?? true
             {
                 let (ada, time) = (UserID(rawValue: "ada"), WallClock.now())
                 _ = try? await agents[0].replica.propose(
                     .checkpoint(.requestCheckpoint(job: job, stops: false, by: ada, time: time))
                 )
             }
-            entry = await agents[0].replica.state.job(job)?.newestGoodCheckpoint
+            entry = await agents[0].replica.state.job(job)?.checkpoints.newestGood
             return entry.map { $0.generation > before } ?? false
         }
         return try #require(entry)
@@ -293,7 +294,7 @@ struct CheckpointReplicatorTests {
             let holders = try await Self.copied(job, entry.generation, to: 2, among: agents)
             #expect(Set(holders.map(\.node)) == [home.node, other.node])
             let told = await home.replica.state.job(job)?.checkpoint(entry.generation)?.copies
-            #expect(told?.declines?.map(\.node) == asked.map { [$0] })
+            #expect(told?.declines.map(\.node) == asked.map { [$0] })
         }
     }
 
@@ -476,7 +477,7 @@ struct CheckpointReplicatorTests {
             }
             try await ClusterBench.until {
                 let isEmpty = agents.allSatisfy { $0.images.generations(of: job).isEmpty }
-                return await agents[0].replica.state.job(job)?.catalog.isEmpty == true && isEmpty
+                return await agents[0].replica.state.job(job)?.checkpoints.catalog.isEmpty == true && isEmpty
             }
         }
     }
@@ -494,7 +495,7 @@ struct CheckpointReplicatorTests {
             // The last one stays, although it is too much as well.
             home.images.bound(.mebibytes(1))
             await home.copies.sweep()
-            #expect(await home.replica.state.job(job)?.newestGoodCheckpoint?.generation.rawValue == 2)
+            #expect(await home.replica.state.job(job)?.checkpoints.newestGood?.generation.rawValue == 2)
         }
     }
 

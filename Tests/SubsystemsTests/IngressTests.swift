@@ -120,8 +120,13 @@ struct IngressTests {
     func `Requests wait while a migration freezes an instance`(phase: Migration.Phase, isEnabled: Bool) {
         var moving = instance("x", .migrating, isReady: true)
         let order = MigrationOrder(job: moving.id, to: NodeID(rawValue: "b"), by: nil, reason: "", time: .epoch)
-        moving.migration = Migration(order, number: 1, source: NodeID(rawValue: "a"), incarnation: moving.incarnation)
-        moving.migration?.phase = phase
+        moving.migrations.current = Migration(
+            order,
+            number: 1,
+            source: NodeID(rawValue: "a"),
+            incarnation: moving.incarnation
+        )
+        moving.migrations.current?.phase = phase
         #expect(ProxyConfiguration([service(moving)], certificates: [:]).pools[1].servers[0].isEnabled == isEnabled)
     }
 

@@ -57,7 +57,7 @@ struct TESTests {
             .folder, .folder, .text("hunter2"), .url("https://example.org/b?hunter2"), .storageFolder(bucket),
             .node(path: "/srv/d e"),
         ]
-        #expect(job.files.inputs?.map(\.source) == sources && job.files.secretNames == ["s3"])
+        #expect(job.files.inputs.map(\.source) == sources && job.files.secretNames == ["s3"])
         #expect(try convert(#""name": "\#(String(repeating: "é", count: 500))""#).name.count == 63)
     }
 
@@ -81,8 +81,8 @@ struct TESTests {
 
     @Test func `Each bucket gets its own secret, the common one, or none`() throws {
         let inputs = #""inputs": [{"path": "/a", "url": "s3://lab:scans/a"}, {"path": "/b", "url": "s3://open/b"}]"#
-        #expect(try convert(inputs, secrets: ["s3.lab.scans"]).files.inputs?.map(\.login) == ["s3.lab.scans", nil])
-        #expect(try convert(inputs, secrets: ["s3", "s3.open"]).files.inputs?.map(\.login) == ["s3", "s3.open"])
+        #expect(try convert(inputs, secrets: ["s3.lab.scans"]).files.inputs.map(\.login) == ["s3.lab.scans", nil])
+        #expect(try convert(inputs, secrets: ["s3", "s3.open"]).files.inputs.map(\.login) == ["s3", "s3.open"])
     }
 
     @Test func `Each view has its fields`() throws {

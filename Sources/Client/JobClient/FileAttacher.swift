@@ -40,7 +40,7 @@ final class FileAttacher {
         var seen = Set<String>()
         for job in jobs(of: document) {
             for (need, path) in job.localFiles where scope != .variables || need == .variables {
-                let inputs = (job.files.inputs ?? []).filter { $0.source == .upload(path: path) }
+                let inputs = job.files.inputs.filter { $0.source == .upload(path: path) }
                 let digests = inputs.map(\.digest)
                 let exclusions = need == .input ? inputs.first?.exclusions ?? [] : []
                 // A file that is identified by its digest may have been uploaded earlier, and need not exist locally.

@@ -91,7 +91,7 @@ struct BuildScript {
 
     private var context: String { BuildSettings.sourceFolder + (options.folder.map { "/\($0)" } ?? "") }
 
-    private var secretPaths: [String] { (job.files.secrets ?? []).compactMap(\.target) }
+    private var secretPaths: [String] { job.files.secrets.compactMap(\.target) }
 
     /// The variables of the steps that Godwit defines: those of a generated Dockerfile, and the test.
     private var variables: [(key: String, value: String)] {

@@ -75,7 +75,7 @@ import LinuxSystem
                 remedy: ""
             )
         }
-        if let path = plan.missing.first(where: { output?.requiredPaths?.contains($0) == true }) {
+        if let path = plan.missing.first(where: { output?.requiredPaths.contains($0) == true }) {
             throw ContainerError(.settingInvalid, "It wrote nothing at \(path), which is required.", remedy: "")
         }
         guard plan.omissions == nil else {

@@ -62,7 +62,7 @@ struct CourseAccess {
     }
 
     /// Everybody who may have work in the account without being an administrator.
-    var users: [UserID] { account.members + (account.formerMembers ?? []) }
+    var users: [UserID] { account.members + account.formerMembers }
 
     /// The work that one user, or everybody, has left running.
     func runningWork(of user: UserID?, in state: ClusterState) -> [JobRecord] {

@@ -128,7 +128,9 @@ actor DeliveryService: Service, ImageDelivery {
             }
             var problem: String?
             do {
-                if parent.lock == nil, try await !advance(parent, status, in: term) { problem = reports[id]?.error }
+                if parent.blockers.lock == nil, try await !advance(parent, status, in: term) {
+                    problem = reports[id]?.error
+                }
             } catch let refusal as Refusal where refusal.code == .stale {
             } catch {
                 guard !Task.isCancelled else { return nil }
@@ -138,10 +140,10 @@ actor DeliveryService: Service, ImageDelivery {
             }
             reports[id]?.error = problem
             // Nothing announces the end of a lock or scan, or a new image rule.
-            if parent.lock != nil || status.build?.phase ?? .delivered != .delivered {
+            if parent.blockers.lock != nil || status.build?.phase ?? .delivered != .delivered {
                 due.append(.now + Self.retryDelay)
             }
-            if parent.lock == nil, status.build?.phase != .running, let next = nextListing(of: id, status) {
+            if parent.blockers.lock == nil, status.build?.phase != .running, let next = nextListing(of: id, status) {
                 due.append(next)
             }
         }

@@ -13,16 +13,16 @@ struct RemoteGPUHook: JobHook {
     let firewall: AppliedFirewall
 
     func applies(to record: JobRecord) -> Bool {
-        record.specification.resources.gpuFallback != nil || record.remoteGPU != nil
+        record.specification.resources.gpuFallback != nil || record.resources.remoteGPU != nil
     }
 
     func prestart(_ plan: inout ContainerPlan, of record: JobRecord, in context: RunContext) async throws {
         let resources = record.specification.resources
         if resources.gpuFallback != nil {
-            let source = record.remoteGPU != nil ? "remote" : resources.gpus > 0 ? "local" : "none"
+            let source = record.resources.remoteGPU != nil ? "remote" : resources.gpus > 0 ? "local" : "none"
             plan.specification.environment.add(defaults: ["GODWIT_GPU": source])
         }
-        guard let link = record.remoteGPU, let profile = resources.gpuOptions.remoteProfile else { return }
+        guard let link = record.resources.remoteGPU, let profile = resources.gpuOptions.remoteProfile else { return }
         if let folder = profile.folder {
             guard await host.firstMissingPath(of: [folder]) == nil else {
                 throw RPCFailure(
@@ -60,7 +60,8 @@ struct RemoteGPUHook: JobHook {
     private func reportReadiness(of key: ContainerKey, port: Int, in context: RunContext) async {
         let began = ContinuousClock.now
         while context.runs(key), !context.isAgentStopping {
-            guard let record = await context.newestState.job(key.job), let link = record.remoteGPU, !link.isReady
+            guard let record = await context.newestState.job(key.job), let link = record.resources.remoteGPU,
+                !link.isReady
             else { return }
             // Until the firewall knows the client's address, it would drop the client's first packet.
             if let client = link.peerAddress, firewall.closedAddress(of: key.job)?.soleClient == client {
@@ -93,7 +94,7 @@ struct RemoteGPUHook: JobHook {
             guard let newest = await context.newestState.job(record.id), newest.incarnation == record.incarnation,
                 newest.state == .starting
             else { throw CancellationError() }
-            if let link = newest.remoteGPU, link.isReady, let address = link.peerAddress { return address }
+            if let link = newest.resources.remoteGPU, link.isReady, let address = link.peerAddress { return address }
         }
         try Task.checkCancellation()
         throw RPCFailure(

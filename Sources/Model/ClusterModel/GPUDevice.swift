@@ -60,7 +60,7 @@ package struct GPUFault: Sendable, Codable, Hashable {
     /// What an administrator should do.
     package var remedy: String
     /// True if jobs that already run on the GPU may keep running.
-    package var keepsJobs: Bool?
+    @OmitEmpty package var keepsJobs = false
 
     package init(error: String, remedy: String) {
         self.error = error

@@ -131,7 +131,7 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
     /// The default gateway, if any.
     package var gateway: IPv4Address?
     /// True for the routed cluster network, in which `subnet` is the subnet of the whole site.
-    package var isRouted: Bool?
+    @OmitEmpty package var isRouted = false
 
     package init(subnet: IPv4Prefix, range: IPv4Range, gateway: IPv4Address? = nil) {
         self.subnet = subnet
@@ -141,12 +141,12 @@ package struct NodeNetwork: Sendable, Codable, Hashable {
 
     /// Whether a container may have an address here.
     package func isAssignable(_ address: IPv4Address) -> Bool {
-        isRouted == true ? range.contains(address) : subnet.isAssignable(address) && address != gateway
+        isRouted ? range.contains(address) : subnet.isAssignable(address) && address != gateway
     }
 
     /// Whether a restored or migrated container can keep its address on this node.
     package func canKeep(_ address: IPv4Prefix) -> Bool {
-        isRouted == true ? address.isRouted : subnet == address.network && isAssignable(address.address)
+        isRouted ? address.isRouted : subnet == address.network && isAssignable(address.address)
     }
 
     /// The lowest address of the range that is free; nil when none is.

@@ -44,21 +44,15 @@ package enum ContainerExit: Sendable, Codable, Equatable {
     /// The container disappeared without an exit status, because the machine or the container's supervisor crashed.
     case lost
     /// The container was stopped because its machine shut down.
-    ///
-    /// Stored since state format 10.
     case shutdown
     /// The node killed the container for using too much disk space.
     ///
     /// `limit` is nil if the cause was a nearly full disk on the node. `fileCount` is set if the disk ran out of inodes
-    /// instead of space. Stored since state format 10.
+    /// instead of space.
     case outOfDisk(used: ByteCount, limit: ByteCount?, fileCount: Int64? = nil)
     /// The node killed the container because one of its writable volumes exceeded its quota.
-    ///
-    /// Stored since state format 10.
     case volumeFull(name: String, used: ByteCount, quota: ByteCount)
     /// The node killed the container for exceeding its share of GPU memory.
-    ///
-    /// Stored since state format 10.
     case outOfGPUMemory(used: ByteCount, limit: ByteCount)
 
     /// Whether a node failure or shutdown ended the container, so that the program is not at fault.

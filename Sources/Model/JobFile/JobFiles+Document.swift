@@ -13,12 +13,12 @@ extension InputFile {
             }
         let flags: [(String, Bool)] = [
             ("unpack", unpacks), ("executable", isExecutable), ("template", isTemplate),
-            ("readOnly", isReadOnly == true), ("intoVolume", goesIntoVolume == true),
+            ("readOnly", isReadOnly), ("intoVolume", goesIntoVolume),
         ]
         return .mapping(
             [
                 origin, ("to", .text(target)), ("sha256", digest.map(DocumentNode.text)),
-                ("login", login.map(DocumentNode.text)), ("exclude", exclusions.map(DocumentNode.texts)),
+                ("login", login.map(DocumentNode.text)), ("exclude", exclusions.nilIfEmpty.map(DocumentNode.texts)),
             ]
                 + flags.map { ($0, $1 ? .flag(true) : nil) }
         )
@@ -37,13 +37,13 @@ extension SecretUse {
 extension JobOutput {
     var document: DocumentNode {
         let entries = paths.map { path -> DocumentNode in
-            requiredPaths?.contains(path) == true
+            requiredPaths.contains(path)
                 ? .text(path) : .mapping([("path", .text(path)), ("optional", .flag(true))])
         }
         var place: (String, DocumentNode?) = ("to", .text(destination.description))
         if case .dataset(let name) = destination { place = ("dataset", .text(name.rawValue)) }
         return .mapping([
-            place, ("always", isAlwaysStored.map(DocumentNode.flag)), ("paths", entries.isEmpty ? nil : .list(entries)),
+            place, ("always", .flagIfSet(isAlwaysStored)), ("paths", entries.isEmpty ? nil : .list(entries)),
             ("login", login.map(DocumentNode.text)),
         ])
     }

@@ -99,7 +99,7 @@ extension JobSpecificationParser {
 
     private mutating func checkSecretsOfBuild(at place: SourcePosition) {
         var targets: Set<String> = []
-        for target in (job.files.secrets ?? []).compactMap(\.target) where targets.insert(target).inserted {
+        for target in job.files.secrets.compactMap(\.target) where targets.insert(target).inserted {
             let id = target.trimmingPrefix("/run/secrets/")
             if SecretUse.isValidName(String(id)) { continue }
             reader.report(

@@ -53,7 +53,7 @@ extension JobSpecificationParser {
         let containers = entries(root[list], list, limit: ExtraContainer.limit) { parser, node, path in
             parser.addExtraContainer(node, path, isSidecar: list == "sidecars")
         }
-        if containers != nil, let node = root[list] { checkExclusions(at: node.position) }
+        if !containers.isEmpty, let node = root[list] { checkExclusions(at: node.position) }
     }
 
     private mutating func addExtraContainer(_ node: DocumentNode, _ path: String, isSidecar: Bool) -> ExtraContainer? {
@@ -114,13 +114,12 @@ extension JobSpecificationParser {
     }
 
     fileprivate mutating func sharedFolders(_ node: DocumentNode) -> [VolumeMount] {
-        let all: [VolumeMount]? = entries(node, "sharedFolders") { parser, node, path in
+        entries(node, "sharedFolders") { parser, node, path in
             let folder = parser.sharedFolder(node, path)
             // Add the folder to the job now, so that later entries' mount points are checked against it.
             if let folder { parser.job.sharedFolders.append(folder) }
             return folder
         }
-        return all ?? []
     }
 
     private mutating func sharedFolder(_ node: DocumentNode, _ path: String) -> VolumeMount? {
@@ -152,7 +151,7 @@ extension JobSpecificationParser {
         let conflicts: [(key: String, isSet: Bool)] = [
             ("steps", root["steps"] != nil), ("nodes", job.gang != nil), ("build", job.build != nil),
             ("batchScript", job.isMirrored), ("service", job.isWarm),
-            ("attended", job.container.isAttended == true), ("array.reuse", job.reusesContainer),
+            ("attended", job.container.isAttended), ("array.reuse", job.reusesContainer),
             ("nestedContainers", job.nestsContainers), ("objective.iterations", job.kind == .iterative),
             ("image: {rootfs: /}", job.runsOnNodeFiles && root["steps"] == nil && !invalidKeys.contains("image")),
             ("resources.maxMemory", job.resources.maxMemory != nil),

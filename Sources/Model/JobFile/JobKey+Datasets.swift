@@ -6,7 +6,7 @@ extension JobKey {
             .help("datasets that the job sees as read-only folders")
             .field(
                 \.datasets,
-                read: { $0.entries($1, "datasets") { $0.datasetUse($1, $2) } },
+                read: { $0.entries($1, "datasets") { $0.datasetUse($1, $2) }.nilIfEmpty },
                 write: { $0.map { .list($0.map(\.document)) } }
             ),
         JobKey("datasets[].name", "`NAME` or `NAME@VERSION`")
@@ -32,7 +32,7 @@ extension JobSpecificationParser {
             reader.report(name.position, "\(path).name", DatasetReference.syntax)
             return nil
         }
-        let isCopy = mapping["copy"].flatMap { reader.flag($0, path: "\(path).copy") }
+        let isCopy = mapping["copy"].flatMap { reader.flag($0, path: "\(path).copy") } ?? false
         return DatasetUse(reference, target: target, isCopy: isCopy)
     }
 
@@ -70,9 +70,9 @@ extension JobSpecificationParser {
         guard let folders = job.datasets?.map(\.target), let place = root["datasets"]?.position else { return }
         let files = job.files
         var others: [String] = job.mounts.map(\.target) + files.outputPaths
-        others += (files.inputs ?? []).map(\.target)
+        others += files.inputs.map(\.target)
         others += (job.volumes + job.sharedFolders).map(\.target)
-        others += (files.secrets ?? []).compactMap(\.target)
+        others += files.secrets.compactMap(\.target)
         for (index, folder) in folders.enumerated() {
             let isCopy = job.datasets?[index].isCopy == true
             var rest = folders
@@ -92,7 +92,7 @@ extension JobSpecificationParser {
 extension DatasetUse {
     fileprivate var document: DocumentNode {
         .mapping([
-            ("name", .text(reference.description)), ("to", .text(target)), ("copy", isCopy.map(DocumentNode.flag)),
+            ("name", .text(reference.description)), ("to", .text(target)), ("copy", .flagIfSet(isCopy)),
         ])
     }
 }

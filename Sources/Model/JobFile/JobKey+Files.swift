@@ -4,7 +4,7 @@ extension JobKey {
     static let files: [JobKey] = [
         JobKey("files", "a list of at most 4096", default: "none")
             .help("input files and folders, placed in the container before it starts")
-            .field(\.files.inputs, read: { $0.inputs($1) }, write: { $0.map { .list($0.map(\.document)) } }),
+            .field(\.files.inputs, read: { $0.inputs($1) }, write: { .list($0.map(\.document)) }),
         JobKey("files[].from", "a path, an http, https or file URL, or `s3://BUCKET/KEY`").private()
             .help(
                 "a path is a file or folder on the submitting machine, relative to the job file's folder. "
@@ -38,16 +38,16 @@ extension JobKey {
             ),
         JobKey("envFile", "a path on the submitting machine, or a list", default: "none")
             .help("files with one `NAME=value` per line, in Docker's format; `env` overrides them")
-            .field(\.files.environmentFiles, read: { $0.environmentFiles($1) }, write: { $0.map(DocumentNode.texts) }),
+            .field(\.files.environmentFiles, read: { $0.environmentFiles($1) }, write: DocumentNode.texts),
         JobKey("expandCommand", "`true` or `false`", default: "`false`")
             .help(
                 "expands `${NAME}` in `command` and `arguments` from `env` when the job starts, so that other "
                     + "users do not see the value"
             )
-            .optionalField(\.files.expandsCommand, .trueOrNil),
+            .field(\.files.expandsCommand, .flag),
         JobKey("secrets", "a list of names, or of the keys below", default: "none")
             .help("secrets that you stored with `godwit secret set`")
-            .field(\.files.secrets, read: { $0.secrets($1) }, write: { $0.map { .list($0.map(\.document)) } }),
+            .field(\.files.secrets, read: { $0.secrets($1) }, write: { .list($0.map(\.document)) }),
         JobKey("secrets[].name", "a secret").help("the secret's name"),
         JobKey("secrets[].env", "a name", default: "none").help("the environment variable that receives it"),
         JobKey("secrets[].to", "absolute path in the container", default: "`/run/secrets/NAME` without `env`")
@@ -115,7 +115,7 @@ extension JobSpecificationParser {
     ///
     /// With `stdin.text` or `stdin.from`, an entry is added to `files` that creates the file at that path.
     fileprivate mutating func standardInput(_ node: DocumentNode, _ path: String) -> String? {
-        if job.container.isAttended == true {
+        if job.container.isAttended {
             reader.report(node.position, path, "an interactive job reads from its client; remove `stdin` or `attended`")
         }
         let example = "write a path in the container, {text: TEXT} or {from: ./FILE}"
@@ -147,7 +147,7 @@ extension JobSpecificationParser {
         }
         guard let input else { return nil }
         let target = "/.godwit-stdin"
-        let others = (job.files.inputs ?? []).filter { $0.target != target }
+        let others = job.files.inputs.filter { $0.target != target }
         if others.count == JobFiles.fileLimit {
             reader.report(
                 node.position,

@@ -81,7 +81,7 @@ extension JobKey {
             .functionKey(
                 read: { $0.job.files.samples = $0.samples($1) },
                 write: { job in
-                    job.files.samples.map { samples in
+                    job.files.samples.nilIfEmpty.map { samples in
                         .texts(samples.compactMap { if case .upload(let path) = $0.source { path } else { nil } })
                     }
                 }

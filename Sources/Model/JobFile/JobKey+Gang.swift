@@ -20,16 +20,16 @@ extension JobKey {
             .custom(read: { $0.launch(in: $1) }, write: { $0.gang.map { .text($0.launch.rawValue) } }),
         JobKey("exclusive", "`true` or `false`", default: "`false`")
             .help("the job waits for empty nodes, and no other job starts on them")
-            .optionalField(\.container.isExclusive, .trueOrNil),
+            .field(\.container.isExclusive, .flag),
         JobKey("hostNetwork", "`true` or `false`", default: "`false`")
             .help("members use their nodes' own network; the job then cannot be checkpointed")
-            .optionalField(\.container.usesHostNetwork, .trueOrNil),
+            .field(\.container.usesHostNetwork, .flag),
         JobKey("devices", "a list of at most 64 CDI names", default: "none")
             .help("devices on the node that administrators allow; the job then cannot be checkpointed")
-            .field(\.container.devices, read: { $0.devices($1) }, write: { $0.map(DocumentNode.texts) }),
+            .field(\.container.devices, read: { $0.devices($1) }, write: DocumentNode.texts),
         JobKey("nestedContainers", "`true` or `false`", default: "`false`")
             .help("lets the job run Apptainer, where administrators allow it; rules out checkpoints and `job exec`")
-            .optionalField(\.container.nestsContainers, .trueOrNil),
+            .field(\.container.nestsContainers, .flag),
         JobKey.check("checkGang") { $0.checkGang($1) },
     ]
 }

@@ -55,7 +55,7 @@ extension JobKey {
                 "whether the job can be checkpointed and restored on nodes without root too. It then runs without a "
                     + "seccomp filter, as root of its own user namespace, and its TCP connections do not survive a restore"
             )
-            .optionalField(\.container.isPortable, .trueOrNil),
+            .field(\.container.isPortable, .flag),
         JobKey("checkpoint.replicas", "0 to 8", default: "1")
             .help(
                 "how many other nodes store each checkpoint, if they have space; the job survives the loss of "
@@ -115,7 +115,7 @@ extension JobKey {
             .help("what a run does if the previous one has not ended; `replace` cancels the previous one"),
         JobKey("after", "a list of at most 1000 jobs, each a name or the keys below", default: "none")
             .help("dependencies: jobs that must end before this one starts")
-            .field(\.after, read: { $0.dependencies($1) }, write: { $0.map { .list($0.map(\.document)) } }),
+            .field(\.after, read: { $0.dependencies($1) }, write: { .list($0.map(\.document)) }),
         JobKey("after[].job", "a name, number or ID; `\"NAME[17]\"` for a task")
             .help("an existing job, array, task, workflow or service"),
         JobKey("after[].on", "`success`, `failure`, `end`, `start` or `ready`", default: "`success`")

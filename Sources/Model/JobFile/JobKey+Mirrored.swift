@@ -66,7 +66,7 @@ extension JobSpecificationParser {
             reader.report(place, "timeLimit", "write only the time, and ask for a signal with #SBATCH --signal")
         }
         guard let text = reader.text(node, path: key, expected: "a path such as ./job.sh") else { return }
-        let inputs = job.files.inputs ?? []
+        let inputs = job.files.inputs
         // In a job file that Godwit generated from a parsed job, the script is already an entry of `files`.
         if text == target, inputs.contains(where: { $0.target == target }) { return }
         let source: InputFile.Source?

@@ -35,7 +35,7 @@ extension JobSpecificationParser {
 
     /// Reads `runOn`; nil if it names only the cluster, or is invalid.
     fileprivate mutating func places(_ node: DocumentNode, _ path: String) -> [CallPlace]? {
-        let places: [CallPlace] = entries(node, path) { $0.reader.choice($1, path: $2) } ?? []
+        let places: [CallPlace] = entries(node, path) { $0.reader.choice($1, path: $2) }
         if places != CallPlace.allCases.filter(places.contains) {
             reader.report(node.position, path, "name each place once, in the order cluster, lambda, batch")
             return nil
@@ -50,9 +50,9 @@ extension JobSpecificationParser {
         }
         guard !places.isEmpty, let position = root["runOn"]?.position else { return }
         var conflicts = Self.clusterKeys.filter { root[$0] != nil }.map { "`\($0)`" }
-        if job.resources.licences != nil { conflicts.append("`resources.licences`") }
+        if !job.resources.licences.isEmpty { conflicts.append("`resources.licences`") }
         if job.resources.gpuFallback != nil { conflicts.append("an optional or remote GPU") }
-        if job.container.devices != nil { conflicts.append("devices of a node") }
+        if !job.container.devices.isEmpty { conflicts.append("devices of a node") }
         if job.runsOnNodeFiles || job.image.nodeProgramNames != nil { conflicts.append("the programs of a node") }
         if job.files.output?.paths.contains(where: { !"\($0)/".hasPrefix(FunctionCall.outputFolder + "/") }) == true {
             conflicts.append("`output.paths` outside \(FunctionCall.outputFolder)")

@@ -83,15 +83,15 @@ extension JobKey {
                 "makes the job interactive, as `godwit run -it IMAGE` does: the program starts when a client "
                     + "attaches, and the job fails if none does within a minute"
             )
-            .optionalField(\.container.isAttended, .trueOrNil),
+            .field(\.container.isAttended, .flag),
         JobKey("capabilities.add", "a list such as `[IPC_LOCK]`", default: "none")
             .help(
                 "Linux capabilities to add, if the node's `limits.capabilities` allows them"
             )
-            .optionalField(\.container.addedCapabilities, .capabilities(allowsAll: false)),
+            .field(\.container.addedCapabilities, .capabilities(allowsAll: false)),
         JobKey("capabilities.drop", "a list, or `ALL`", default: "none")
             .help("default capabilities to drop, unless they are also added")
-            .optionalField(\.container.droppedCapabilities, .capabilities(allowsAll: true)),
+            .field(\.container.droppedCapabilities, .capabilities(allowsAll: true)),
         JobKey("stop.signal", "a name such as `INT`, or 1 to 64", default: "the image's, or `TERM`")
             .help("the signal that stops the program on cancellation, on a drain, or when the next run replaces it")
             .optionalField(\.container.stopSignal, .signal),
@@ -103,13 +103,13 @@ extension JobKey {
             .optionalField(\.container.stopGrace, .duration(ContainerSetup.gracePeriodRange)),
         JobKey("stop.allProcesses", "`true` or `false`", default: "`false`")
             .help("signals every process, and waits out the grace period even after the main program has exited")
-            .optionalField(\.container.stopsAllProcesses, .trueOrNil),
+            .field(\.container.stopsAllProcesses, .flag),
         JobKey("stop.atTimeLimit", "`true` or `false`", default: "`false`")
             .help(
                 "at the time limit, sends the stop signal and kills after the grace period (at most `5min`); "
                     + "the job fails regardless of its exit code"
             )
-            .optionalField(\.container.stopsAtTimeLimit, .trueOrNil),
+            .field(\.container.stopsAtTimeLimit, .flag),
         JobKey("failOnOOM", "`true` or `false`", default: "`true`, but `false` for services and workspaces")
             .help(
                 "stops the job and fails it as out of memory if the kernel kills any of its processes; with `false`, "

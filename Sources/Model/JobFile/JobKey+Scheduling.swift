@@ -9,7 +9,7 @@ extension JobKey {
             .help(
                 "the job runs only on a node with that many vCPUs, and without a deadline it waits until they are free"
             )
-            .optionalField(\.container.requiresCPUs, .trueOrNil),
+            .field(\.container.requiresCPUs, .flag),
         JobKey("resources.cpuLimit", "vCPUs, 0.01 to 4096", default: "none")
             .help("a hard limit that applies even on an idle node")
             .optionalField(\.resources.cpuLimit, .vcpus),
@@ -49,7 +49,7 @@ extension JobKey {
             .help("without a free local GPU, uses one on another node of its site; such a job has no checkpoints"),
         JobKey("resources.licences", "names, each with a count: `{solver: 2}`", default: "none")
             .help("the job waits until these software licences are free; `godwit licence list` shows them")
-            .optionalField(\.resources.licences, .licences),
+            .field(\.resources.licences, .licences),
         JobKey("resources.processes", "1 to 4194304", default: "4096").help(
             "the maximum number of processes and threads"
         )
@@ -60,7 +60,7 @@ extension JobKey {
                     + "`memlock`, `msgqueue`, `rss` and `stack` in bytes or as memory; `cpu`, `locks`, `nice`, "
                     + "`nofile`, `nproc`, `rtprio`, `rttime` and `sigpending` as in setrlimit(2)"
             )
-            .field(\.container.ulimits, read: { $0.ulimits($1) }, write: { $0?.document }),
+            .field(\.container.ulimits, read: { $0.ulimits($1) }, write: { $0.document }),
     ]
 
     static let network: [JobKey] = [
@@ -156,7 +156,7 @@ extension JobKey {
             .field(
                 \.constraints.excludedNodes,
                 read: { $0.excludedNodes($1) },
-                write: { nodes in nodes.map { .oneOrSeveral($0.map(\.rawValue)) } }
+                write: { .oneOrSeveral($0.map(\.rawValue)) }
             ),
         JobKey("constraints.labels", "keys and values", default: "none")
             .help("labels that the node must have, with these values")
@@ -166,7 +166,7 @@ extension JobKey {
             .field(
                 \.constraints.labelAlternatives,
                 read: { $0.labelAlternatives($1) },
-                write: { sets in sets.map { .list($0.map { .mapping($0.map { ($0.key, .text($0.value)) }) }) } }
+                write: { .list($0.map { .mapping($0.map { ($0.key, .text($0.value)) }) }) }
             ),
         JobKey("spread", "`nodes`, `sites` or `pack`", default: "`nodes`")
             .help(

@@ -18,10 +18,10 @@ extension JobKey {
             .optionalSetting(\.port, .integer(Parser.portRange)),
         JobKey("aliases", "at most 16 names of `a-z`, `0-9`, `-` and `_`", default: "none")
             .help("further short names of the service in DNS; the name of a job or service takes precedence")
-            .optionalSetting(\.aliases, .aliases),
+            .setting(\.aliases, .aliases),
         JobKey("portAliases", "a list of at most 16, with the keys below", default: "none")
             .help("ports of the stable address that lead to other ports of the instances, for TCP and UDP")
-            .optionalSetting(\.portAliases, .portAliases),
+            .setting(\.portAliases, .portAliases),
         JobKey("portAliases[].port", "1 to 65535").help("the port that clients connect to"),
         JobKey("portAliases[].to", "1 to 65535").help("the port that the program listens on"),
         JobKey("instances", "0 to 1000, `everyNode`, or the keys below", default: "1")
@@ -32,7 +32,7 @@ extension JobKey {
         JobKey("instances.max", "1 to 1000", default: "`min`, at least 1").help("the maximum"),
         JobKey("restart", "`always` or `onFailure`", default: "`always`")
             .help("with `onFailure`, an instance that exits with code 0 does not run again until the next version")
-            .optionalSetting(
+            .setting(
                 \.restartsOnlyOnFailure,
                 ValueFormat<Bool>(read: { $0.restartsOnlyOnFailure($1, $2) }, write: { _ in .plain("onFailure") })
             ),

@@ -13,7 +13,7 @@ extension JobKey {
             .field(
                 \.files.stageOut,
                 read: { $0.entries($1, "stageOut", limit: JobFiles.fileLimit) { $0.stagedOutput($1, $2) } },
-                write: { $0.map { .list($0.map(\.document)) } }
+                write: { .list($0.map(\.document)) }
             ),
         JobKey("stageOut[].from", "absolute path in the container")
             .help("may have wildcards and `{a,b}` if `prefix` is set; the job fails if it is missing"),
@@ -30,7 +30,7 @@ extension JobKey {
 
 extension JobSpecificationParser {
     fileprivate mutating func outputStream(_ node: DocumentNode, _ path: String) -> String? {
-        if job.container.isAttended == true {
+        if job.container.isAttended {
             reader.report(
                 node.position,
                 path,
@@ -113,7 +113,7 @@ extension StagedOutput {
     fileprivate var document: DocumentNode {
         .mapping([
             ("from", .text(path)), ("to", .text(destination.text)), ("prefix", prefix.map(DocumentNode.text)),
-            ("login", login.map(DocumentNode.text)), ("optional", isOptional.map(DocumentNode.flag)),
+            ("login", login.map(DocumentNode.text)), ("optional", .flagIfSet(isOptional)),
         ])
     }
 }

@@ -41,7 +41,7 @@ extension JobSpecificationParser {
         }
         var refused = Self.keysRefusedWithSteps.filter { root[$0] != nil }
         if job.kind == .iterative { refused.append("objective.iterations") }
-        if job.container.stopsAtTimeLimit == true { refused.append("stop.atTimeLimit") }
+        if job.container.stopsAtTimeLimit { refused.append("stop.atTimeLimit") }
         if job.scheduling.warning != nil { refused.append("timeLimit.signal") }
         for key in refused {
             reader.report(
@@ -51,7 +51,7 @@ extension JobSpecificationParser {
             )
         }
         let problemCount = reader.problems.count
-        job.steps = entries(node, "steps", limit: JobStep.limit) { $0.step($1, $2) }
+        job.steps = entries(node, "steps", limit: JobStep.limit) { $0.step($1, $2) }.nilIfEmpty
         if let first = job.steps?.first {
             job.select(first)
         } else if reader.problems.count == problemCount {

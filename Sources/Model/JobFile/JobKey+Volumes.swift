@@ -9,7 +9,7 @@ extension JobKey {
                 let volumes = parser.volumes(node)
                 parser.job.volumes = volumes
             } write: { job in
-                let all: [VolumeMount] = job.volumes + job.instanceVolumes.filter { $0.isOfImage != true }
+                let all: [VolumeMount] = job.volumes + job.instanceVolumes.filter { !$0.isOfImage }
                 return all.isEmpty ? nil : .list(all.map(\.document))
             },
         JobKey("volumes[].name", "the name of a volume").help("the volume to mount"),
@@ -32,7 +32,7 @@ extension VolumeMount {
     var document: DocumentNode {
         .mapping([
             ("name", .text(name)), ("to", .text(target)), ("readOnly", isReadOnly ? .flag(true) : nil),
-            ("shared", isShared.map { .flag($0) }), ("fromImage", isFilledFromImage.map { .flag($0) }),
+            ("shared", .flagIfSet(isShared)), ("fromImage", .flagIfSet(isFilledFromImage)),
             ("perInstance", perInstance == nil ? nil : .flag(true)),
             ("size", perInstance?.size.map { .plain($0.documentText) }),
             ("storage", perInstance?.storage.map(DocumentNode.text)),
@@ -42,13 +42,12 @@ extension VolumeMount {
 
 extension JobSpecificationParser {
     fileprivate mutating func volumes(_ node: DocumentNode) -> [VolumeMount] {
-        let all: [VolumeMount]? = entries(node, "volumes") { parser, node, path in
+        entries(node, "volumes") { parser, node, path in
             let volume = parser.volume(node, path)
             // Add the volume to the job now, so that later entries' mount points are checked against it.
             if let volume { parser.job.volumes.append(volume) }
             return volume
         }
-        return all ?? []
     }
 
     private mutating func volume(_ node: DocumentNode, _ path: String) -> VolumeMount? {
@@ -71,7 +70,7 @@ extension JobSpecificationParser {
             reader.report(nameNode.position, "\(path).name", "a volume's name has 1 to 63 of a-z, 0-9 and -")
         }
         var mount = VolumeMount(name: name, target: target, isReadOnly: isReadOnly)
-        mount.isShared = isShared ? true : nil
+        mount.isShared = isShared
         if let node = mapping["fromImage"], reader.flag(node, path: "\(path).fromImage") == true {
             mount.isFilledFromImage = true
             if isReadOnly {

@@ -149,7 +149,7 @@ extension JobSpecification.Retries {
         .mapping([
             ("limit", .plain("\(limit)")), ("backoff", .duration(backoff)),
             ("maximumBackoff", .duration(maximumBackoff)),
-            ("finalExitCodes", finalExitCodes.map { .list($0.map { .plain("\($0)") }) }),
+            ("finalExitCodes", finalExitCodes.nilIfEmpty.map { .list($0.map { .plain("\($0)") }) }),
         ])
     }
 }
@@ -171,6 +171,8 @@ extension DocumentNode {
     static func list(_ elements: [DocumentNode]) -> DocumentNode {
         DocumentNode(content: .sequence(elements), position: generatedPosition)
     }
+    /// A flag that is written only if it is true.
+    static func flagIfSet(_ value: Bool) -> DocumentNode? { value ? flag(true) : nil }
     static func texts(_ words: [String]) -> DocumentNode { list(words.map(text)) }
     static func oneOrSeveral(_ words: [String]) -> DocumentNode { words.count == 1 ? text(words[0]) : texts(words) }
     static func mapping(_ pairs: [(String, DocumentNode?)]) -> DocumentNode {

@@ -7,12 +7,12 @@ extension JobSpecificationParser {
     /// The maximum number of excluded nodes, which is the size of the largest cluster.
     private static let exclusionLimit = 1024
 
-    mutating func excludedNodes(_ node: DocumentNode) -> [NodeID]? {
-        if case .sequence(let elements) = node.content, elements.isEmpty { return nil }
+    mutating func excludedNodes(_ node: DocumentNode) -> [NodeID] {
+        if case .sequence(let elements) = node.content, elements.isEmpty { return [] }
         return names(node, "constraints.excludeNode", "node1", limit: Self.exclusionLimit).map(NodeID.init(rawValue:))
     }
 
-    mutating func labelAlternatives(_ node: DocumentNode) -> [[Label]]? {
+    mutating func labelAlternatives(_ node: DocumentNode) -> [[Label]] {
         elements(node, "constraints.anyLabels").map { labels($0, $1, example: "anyLabels: [{cpu: zen3}, {cpu: zen4}]") }
     }
 

@@ -11,9 +11,9 @@ extension JobSpecificationParser {
         return text
     }
 
-    mutating func capabilities(_ node: DocumentNode, _ path: String, allowsAll: Bool) -> [String]? {
+    mutating func capabilities(_ node: DocumentNode, _ path: String, allowsAll: Bool) -> [String] {
         let names = reader.capabilities(node, path: path, allowsAll: allowsAll)
-        return names.isEmpty ? nil : names
+        return names
     }
 
     mutating func logFile(_ node: DocumentNode, _ path: String) -> String? {
@@ -24,9 +24,9 @@ extension JobSpecificationParser {
         return text
     }
 
-    mutating func ulimits(_ node: DocumentNode) -> [Ulimit]? {
+    mutating func ulimits(_ node: DocumentNode) -> [Ulimit] {
         let limits = pairs(node, "ulimits", example: "ulimits: {nofile: 4096}").compactMap { ulimit($0, $1) }
-        return limits.isEmpty ? nil : limits.sorted { $0.name.rawValue < $1.name.rawValue }
+        return limits.sorted { $0.name.rawValue < $1.name.rawValue }
     }
 
     private mutating func ulimit(_ key: DocumentKey, _ node: DocumentNode) -> Ulimit? {

@@ -2,13 +2,13 @@ import JobModel
 
 // The keys for input files, output, secrets and the image pull policy.
 extension JobSpecificationParser {
-    mutating func inputs(_ node: DocumentNode) -> [InputFile]? {
+    mutating func inputs(_ node: DocumentNode) -> [InputFile] {
         entries(node, "files", limit: JobFiles.fileLimit) { $0.input($1, $2) }
     }
 
-    mutating func secrets(_ node: DocumentNode) -> [SecretUse]? { entries(node, "secrets") { $0.secret($1, $2) } }
+    mutating func secrets(_ node: DocumentNode) -> [SecretUse] { entries(node, "secrets") { $0.secret($1, $2) } }
 
-    mutating func environmentFiles(_ node: DocumentNode) -> [String]? {
+    mutating func environmentFiles(_ node: DocumentNode) -> [String] {
         entries(node, "envFile") { $0.nodePath($1, $2) }
     }
 
@@ -30,10 +30,10 @@ extension JobSpecificationParser {
         checkTargets(root)
         checkExclusions(at: root["files"]?.position ?? root.position)
         let storedPaths = files.output?.paths ?? []
-        for path in storedPaths + (files.secrets ?? []).compactMap(\.target) {
+        for path in storedPaths + files.secrets.compactMap(\.target) {
             guard
                 let outer = storedPaths.first(where: {
-                    path.hasPrefix($0 + "/") || path == $0 && files.secrets?.contains { $0.target == path } == true
+                    path.hasPrefix($0 + "/") || path == $0 && files.secrets.contains { $0.target == path }
                 })
             else { continue }
             let remedy =
@@ -51,7 +51,7 @@ extension JobSpecificationParser {
     mutating func checkTargets(_ root: DocumentMapping) {
         let files = job.files
         let targets =
-            (files.inputs ?? []).filter { !$0.unpacks }.map(\.target) + (files.secrets ?? []).compactMap(\.target)
+            files.inputs.filter { !$0.unpacks }.map(\.target) + files.secrets.compactMap(\.target)
         var seen: Set<String> = []
         if let duplicate = targets.first(where: { !seen.insert($0).inserted }) {
             reader.report(
@@ -65,8 +65,8 @@ extension JobSpecificationParser {
     /// Refuses different exclusions for one upload, which is identified by its path.
     mutating func checkExclusions(at place: SourcePosition) {
         var exclusions: [String: [String]] = [:]
-        for input in job.files.inputs ?? [] {
-            guard case .upload(let path) = input.source, case let own = input.exclusions ?? [],
+        for input in job.files.inputs {
+            guard case .upload(let path) = input.source, case let own = input.exclusions,
                 exclusions.updateValue(own, forKey: path) ?? own != own
             else { continue }
             reader.report(place, "files", "two entries upload \(path); give both the same `exclude`")
@@ -79,8 +79,8 @@ extension JobSpecificationParser {
         _ path: String,
         limit: Int = JobFiles.entryLimit,
         _ read: (inout Self, DocumentNode, String) -> Entry?
-    ) -> [Entry]? {
-        guard let node else { return nil }
+    ) -> [Entry] {
+        guard let node else { return [] }
         var elements = [node]
         if case .sequence(let nodes) = node.content { elements = nodes }
         if elements.count > limit {
@@ -88,7 +88,7 @@ extension JobSpecificationParser {
             reader.report(node.position, path, "there are more than \(limit); \(remedy)")
         }
         let all = elements.prefix(limit).enumerated().compactMap { read(&self, $1, "\(path)[\($0)]") }
-        return all.isEmpty ? nil : all
+        return all
     }
 
     private mutating func input(_ node: DocumentNode, _ path: String) -> InputFile? {
@@ -124,8 +124,8 @@ extension JobSpecificationParser {
             let source
         else { return nil }
         var input = InputFile(source, target: target)
-        input.isReadOnly = isReadOnly ? true : nil
-        input.goesIntoVolume = goesIntoVolume ? true : nil
+        input.isReadOnly = isReadOnly
+        input.goesIntoVolume = goesIntoVolume
         input.digest = mapping["sha256"].flatMap { digest($0, "\(path).sha256") }
         input.login = mapping["login"].flatMap { secretName($0, "\(path).login") }
         input.unpacks = flag("unpack", &reader)
@@ -267,9 +267,9 @@ extension JobSpecificationParser {
 
     private mutating func adding(_ paths: DocumentNode?, to output: JobOutput, at node: DocumentNode) -> JobOutput {
         var output = output
-        let listed = entries(paths, "output.paths") { $0.outputPath($1, $2) } ?? []
+        let listed = entries(paths, "output.paths") { $0.outputPath($1, $2) }
         output.paths = listed.map(\.path)
-        if listed.contains(where: \.isRequired) { output.requiredPaths = listed.filter(\.isRequired).map(\.path) }
+        output.requiredPaths = listed.filter(\.isRequired).map(\.path)
         var names: Set = [JobOutput.streamNames.output[...], JobOutput.streamNames.errors[...]]
         let plain = output.paths.filter { !JobOutput.isPattern($0) }
         let start = job.outputPrefix.map { $0 == "/" ? $0 : $0 + "/" }

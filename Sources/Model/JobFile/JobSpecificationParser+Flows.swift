@@ -6,7 +6,7 @@ extension JobSpecificationParser {
 
     mutating func unmetDependencyPolicy(_ node: DocumentNode) -> JobSpecification.UnmetDependencyPolicy? {
         let choice = reader.choice(node, path: "ifNever", of: JobSpecification.UnmetDependencyPolicy.self)
-        return job.after == nil ? nil : choice
+        return job.after.isEmpty ? nil : choice
     }
 
     mutating func checkAddress(_ root: DocumentMapping) {
@@ -22,7 +22,7 @@ extension JobSpecificationParser {
         let hasPaths = job.files.output?.paths.isEmpty == false
         let conflicts: [(key: String, isGiven: Bool)] =
             ["network", "nodes", "stageOut", "batchScript"].map { ($0, root[$0] != nil) } + [
-                ("output.paths", hasPaths), ("attended", job.container.isAttended == true),
+                ("output.paths", hasPaths), ("attended", job.container.isAttended),
                 ("checkpoint.interval", job.checkpoint.interval != nil), ("checkpoint.portable", job.isPortable),
                 ("resources.gpus.checkpoint", job.resources.checkpointsGPUs),
             ]
@@ -89,7 +89,7 @@ extension JobSpecificationParser {
         return result
     }
 
-    mutating func dependencies(_ node: DocumentNode) -> [JobSpecification.Dependency]? {
+    mutating func dependencies(_ node: DocumentNode) -> [JobSpecification.Dependency] {
         let name = job.name
         var result: [JobSpecification.Dependency] = []
         for (position, element) in node.oneOrSeveral.enumerated() {
@@ -112,12 +112,12 @@ extension JobSpecificationParser {
                 "a job waits for at most \(Self.dependencyLimit) other jobs; combine them into an array"
             )
         }
-        return result.isEmpty ? nil : result
+        return result
     }
 
-    mutating func finalExitCodes(_ node: DocumentNode) -> [Int]? {
+    mutating func finalExitCodes(_ node: DocumentNode) -> [Int] {
         let codes = node.oneOrSeveral.compactMap { reader.integer($0, path: "retries.finalExitCodes", in: 1...255) }
-        return codes.isEmpty ? nil : Set(codes).sorted()
+        return Set(codes).sorted()
     }
 }
 

@@ -38,7 +38,7 @@ extension JobSpecificationParser {
         return nil
     }
 
-    mutating func callers(_ node: DocumentNode, _ path: String) -> [String]? {
+    mutating func callers(_ node: DocumentNode, _ path: String) -> [String] {
         entries(node, path) { parser, node, path in
             if case .scalar(FunctionSettings.everyone, _) = node.content { return FunctionSettings.everyone }
             return (parser.identifier(node, path) as AccountID?)?.rawValue
@@ -71,7 +71,7 @@ extension JobSpecificationParser {
             }
         }
         trigger.login = mapping["login"].flatMap { secretName($0, "trigger.login") }
-        trigger.suffixes = entries(mapping["suffix"], "trigger.suffix") { $0.shortText($1, $2, limit: 255) } ?? []
+        trigger.suffixes = entries(mapping["suffix"], "trigger.suffix") { $0.shortText($1, $2, limit: 255) }
         if let node = mapping["suffix"], trigger.suffixes.contains(where: { $0.hasPrefix("*") }) {
             reader.report(node.position, "trigger.suffix", "a suffix is not a pattern; write it without the *")
         }
@@ -162,8 +162,8 @@ extension JobSpecificationParser {
 
     // MARK: The catalogue
 
-    mutating func parameters(_ node: DocumentNode, _ path: String) -> [FunctionParameter]? {
-        var taken = Set(job.environment.map(\.name) + (job.files.secrets ?? []).compactMap(\.variable))
+    mutating func parameters(_ node: DocumentNode, _ path: String) -> [FunctionParameter] {
+        var taken = Set(job.environment.map(\.name) + job.files.secrets.compactMap(\.variable))
         taken.formUnion(["INPUT_FILE_PATH", "TMP_OUTPUT_DIR"])
         return entries(node, path) { parser, node, path in
             guard let parameter = parser.parameter(node, path) else { return nil }
@@ -199,7 +199,7 @@ extension JobSpecificationParser {
         parameter.minimum = bound("min", from: nil)
         parameter.maximum = bound("max", from: parameter.minimum)
         parameter.choices =
-            entries(mapping["choices"], mapping.path("choices")) { $0.shortText($1, $2, limit: 200) } ?? []
+            entries(mapping["choices"], mapping.path("choices")) { $0.shortText($1, $2, limit: 200) }
         if ![.integer, .number].contains(parameter.kind) {
             refuse(mapping, keys: ["min", "max"], "needs the type integer or number")
         }
@@ -214,7 +214,7 @@ extension JobSpecificationParser {
         return parameter
     }
 
-    mutating func samples(_ node: DocumentNode) -> [InputFile]? {
+    mutating func samples(_ node: DocumentNode) -> [InputFile] {
         var names = Set<String>()
         return entries(node, "samples") { parser, node, path in
             guard let file = parser.nodePath(node, path) else { return nil }

@@ -29,7 +29,7 @@ extension JobSpecificationParser {
         job.gang?.launch = launch
     }
 
-    mutating func devices(_ node: DocumentNode) -> [String]? {
+    mutating func devices(_ node: DocumentNode) -> [String] {
         let example = "example.com/infiniband=all"
         let entries = reader.list(node, path: "devices", expected: "a list such as [\(example)]") ?? []
         if entries.count > 64 { reader.report(node.position, "devices", "name at most 64 devices") }
@@ -44,7 +44,7 @@ extension JobSpecificationParser {
             }
             names.insert(name)
         }
-        return names.isEmpty ? nil : names.sorted()
+        return names.sorted()
     }
 
     /// Reads an objective with `runTime`, and also stores the equivalent CPU time, which admission control needs.
@@ -92,19 +92,19 @@ extension JobSpecificationParser {
                 "is for jobs, not services or functions"
             )
         }
-        if job.nestsContainers, job.container.isAttended == true {
+        if job.nestsContainers, job.container.isAttended {
             refuse(root, keys: ["nestedContainers"], "is for batch jobs; run Apptainer's image as the job's image")
         }
         if job.nestsContainers, job.resources.checkpointsGPUs {
             refuse(root, keys: ["nestedContainers"], "rules out `resources.gpus.checkpoint`")
         }
-        let usesHostNetwork = job.container.usesHostNetwork == true
+        let usesHostNetwork = job.container.usesHostNetwork
         if usesHostNetwork { refuse(root, keys: ["network"], "contradicts `hostNetwork: true`") }
         guard let gang = job.gang else { return }
         if job.resources.gpuShare != nil { refuse(root, keys: ["nodes"], "needs whole GPUs, not `shared` ones") }
         if job.resources.checkpointsGPUs { refuse(root, keys: ["nodes"], "rules out `resources.gpus.checkpoint`") }
         refuse(root, keys: ["hostname"], "cannot be set with `nodes`, as each member has its own")
-        if job.container.isAttended == true {
+        if job.container.isAttended {
             refuse(root, keys: ["attended"], "cannot be combined with `nodes` (`godwit job exec` enters a member)")
         }
         if job.onPartition == .continue {

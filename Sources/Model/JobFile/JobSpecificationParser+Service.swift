@@ -86,7 +86,7 @@ extension JobSpecificationParser {
             check.failures = reader.integer(node, path: mapping.path("failures"), in: 1...100) ?? check.failures
         }
         check.port = mapping["port"].flatMap { reader.integer($0, path: mapping.path("port"), in: Self.portRange) }
-        check.headers = mapping["headers"].flatMap { headers($0, mapping.path("headers"), of: probe) }
+        if let node = mapping["headers"] { check.headers = headers(node, mapping.path("headers"), of: probe) }
         if case .command = probe {
             if let port = mapping["port"] {
                 reader.report(port.position, mapping.path("port"), "a command has no port; remove it")
@@ -97,16 +97,16 @@ extension JobSpecificationParser {
         return check
     }
 
-    private mutating func headers(_ node: DocumentNode, _ path: String, of probe: HealthCheck.Probe) -> [Label]? {
+    private mutating func headers(_ node: DocumentNode, _ path: String, of probe: HealthCheck.Probe) -> [Label] {
         guard case .http = probe else {
             reader.report(node.position, path, "only an http check has headers; remove them")
-            return nil
+            return []
         }
         let headers = labels(node, path, example: "headers: {Host: shop.example.org}")
         if headers.count > 16 || !headers.allSatisfy(HealthCheck.isHeader) {
             reader.report(node.position, path, "write at most 16 names such as X-Probe, each with one line of ASCII")
         }
-        return headers.isEmpty ? nil : headers
+        return headers
     }
 
     private mutating func probe(_ mapping: DocumentMapping) -> HealthCheck.Probe? {
@@ -206,7 +206,7 @@ extension JobSpecificationParser {
         let hasDistinctInstances = service.instances == .everyNode || hasOwnVolumes || update.canaries > 0
         report(
             "restart",
-            if: service.restartsOnlyOnFailure == true && hasDistinctInstances,
+            if: service.restartsOnlyOnFailure && hasDistinctInstances,
             "with `instances: everyNode`, `volumes.perInstance` or canaries, an instance is always restarted; remove it"
         )
         report(

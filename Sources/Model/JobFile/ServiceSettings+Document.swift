@@ -19,7 +19,7 @@ extension HealthCheck {
             }
         return .mapping([
             probeEntry, ("port", port.map { .plain("\($0)") }),
-            ("headers", headers.map { .mapping($0.map { ($0.key, .text($0.value)) }) }),
+            ("headers", headers.nilIfEmpty.map { .mapping($0.map { ($0.key, .text($0.value)) }) }),
             ("interval", interval == defaults.interval ? nil : .duration(interval)),
             ("timeout", timeout == defaults.timeout ? nil : .duration(timeout)),
             ("failures", failures == defaults.failures ? nil : .plain("\(failures)")),

@@ -9,7 +9,7 @@ package struct StackFile: Sendable, Equatable {
         /// The short names of the members that it depends on; other dependencies stay in its specification.
         package var after: [String] = []
         /// Those of ``after`` that only need to have started.
-        package var afterStart: [String]?
+        package var afterStart: [String] = []
         /// The specification, with the names that the member and the stack's volumes have in the cluster.
         package var specification: JobSpecification
 
@@ -187,13 +187,13 @@ package struct StackFile: Sendable, Equatable {
     /// Moves a member's dependencies on other members out of its specification.
     private mutating func separateDependencies(of index: Int, _ reader: inout DocumentReader) {
         var outside: [JobSpecification.Dependency] = []
-        for dependency in members[index].specification.after ?? [] {
+        for dependency in members[index].specification.after {
             guard let other = members.first(where: { $0.name == dependency.job }) else {
                 outside.append(dependency)
                 continue
             }
             if dependency.on == .start {
-                members[index].afterStart = (members[index].afterStart ?? []) + [other.name]
+                members[index].afterStart = members[index].afterStart + [other.name]
             } else if dependency.on != .success, dependency.on != .ready || other.specification.service == nil {
                 let message =
                     "a member waits until another has started, a service is ready or a step has succeeded; remove `on` "
@@ -202,7 +202,7 @@ package struct StackFile: Sendable, Equatable {
             }
             if !members[index].after.contains(other.name) { members[index].after.append(other.name) }
         }
-        members[index].specification.after = outside.isEmpty ? nil : outside
+        members[index].specification.after = outside
         if outside.isEmpty { members[index].specification.ifNever = nil }
     }
 

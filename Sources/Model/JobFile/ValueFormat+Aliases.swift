@@ -12,7 +12,7 @@ extension ValueFormat<[PortAlias]> {
 }
 
 extension JobSpecificationParser {
-    fileprivate mutating func aliases(_ node: DocumentNode, _ path: String) -> [String]? {
+    fileprivate mutating func aliases(_ node: DocumentNode, _ path: String) -> [String] {
         var names: [String] = []
         for (index, element) in aliasList(node, path, example: "[db, postgres]").enumerated() {
             let path = "\(path)[\(index)]"
@@ -23,10 +23,10 @@ extension JobSpecificationParser {
                 names.append(name)
             }
         }
-        return names.isEmpty ? nil : names
+        return names
     }
 
-    fileprivate mutating func portAliases(_ node: DocumentNode, _ path: String) -> [PortAlias]? {
+    fileprivate mutating func portAliases(_ node: DocumentNode, _ path: String) -> [PortAlias] {
         var ports: [PortAlias] = []
         for (index, element) in aliasList(node, path, example: "[{port: 80, to: 8080}]").enumerated() {
             guard let mapping = reader.mapping(element, path: "\(path)[\(index)]") else { continue }
@@ -43,7 +43,7 @@ extension JobSpecificationParser {
             }
             ports.append(PortAlias(port: port, target: target))
         }
-        return ports.isEmpty ? nil : ports
+        return ports
     }
 
     private mutating func aliasList(_ node: DocumentNode, _ path: String, example: String) -> [DocumentNode] {

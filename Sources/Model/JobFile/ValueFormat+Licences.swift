@@ -8,7 +8,7 @@ extension ValueFormat<[LicenceCount]> {
 }
 
 extension JobSpecificationParser {
-    fileprivate mutating func licences(_ node: DocumentNode, _ path: String) -> [LicenceCount]? {
+    fileprivate mutating func licences(_ node: DocumentNode, _ path: String) -> [LicenceCount] {
         var licences: [LicenceCount] = []
         for (key, value) in pairs(node, path, example: "licences: {solver: 1}") {
             let path = "\(path).\(key.text)"
@@ -21,6 +21,6 @@ extension JobSpecificationParser {
         if licences.count > LicenceCount.namesPerJob {
             reader.report(node.position, path, "name at most \(LicenceCount.namesPerJob) licences")
         }
-        return licences.isEmpty ? nil : licences.sorted { $0.name < $1.name }
+        return licences.sorted { $0.name < $1.name }
     }
 }

@@ -16,8 +16,6 @@ extension ValueFormat<String> {
 
 extension ValueFormat<Bool> {
     static let flag = Self(read: { $0.reader.flag($1, path: $2) }, write: { .flag($0) })
-    /// A flag for an optional field that stores false as nil.
-    static let trueOrNil = Self(read: { $0.reader.flag($1, path: $2) == true ? true : nil }, write: { .flag($0) })
 }
 
 extension ValueFormat<Int> {

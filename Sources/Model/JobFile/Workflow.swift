@@ -119,7 +119,7 @@ package struct Workflow: Sendable, Equatable {
             if job.network?.address != nil {
                 report("network.address", "runs cannot share an address; write automatic")
             }
-            if let other = job.after?.first(where: { positions[$0.jobWithoutIndex] == nil }) {
+            if let other = job.after.first(where: { positions[$0.jobWithoutIndex] == nil }) {
                 report("after", "'\(other.job)' is not in this workflow, which has a schedule; add that job to it")
             }
         }
@@ -129,7 +129,7 @@ package struct Workflow: Sendable, Equatable {
     private func qualified(_ job: JobSpecification, among positions: [String: Int]) -> JobSpecification {
         var result = job
         result.name = "\(name).\(job.name)"
-        result.after = job.after?.map {
+        result.after = job.after.map {
             positions["\(name).\($0.jobWithoutIndex)"] == nil ? $0 : .init(job: "\(name).\($0.job)", on: $0.on)
         }
         return result
@@ -141,7 +141,7 @@ package struct Workflow: Sendable, Equatable {
         var isSorted = jobs.map { _ in false }
         // A job that depends on its own workflow depends on itself.
         let dependencies = jobs.enumerated().map { position, job in
-            (job.after ?? []).compactMap { $0.jobWithoutIndex == name ? position : positions[$0.jobWithoutIndex] }
+            job.after.compactMap { $0.jobWithoutIndex == name ? position : positions[$0.jobWithoutIndex] }
         }
         for first in jobs.indices where !isSorted[first] {
             var path = [first]

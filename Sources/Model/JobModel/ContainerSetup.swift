@@ -1,4 +1,4 @@
-/// A job's changes to the default container; nil keeps a default.
+/// A job's changes to the default container; nil or an empty value keeps a default.
 package struct ContainerSetup: Sendable, Codable, Equatable {
     /// The default grace period between the stop signal and SIGKILL.
     package static let defaultGracePeriod = Duration.seconds(10)
@@ -14,83 +14,62 @@ package struct ContainerSetup: Sendable, Codable, Equatable {
     /// The disk space that is reserved on the node; also a limit if the job is isolated.
     package var disk: ByteCount?
     /// Whether the job is interactive, so that its program waits for a user to attach.
-    ///
-    /// False is stored as nil.
-    package var isAttended: Bool?
+    @OmitEmpty package var isAttended = false
     /// The per-process limits, sorted by name.
-    ///
-    /// All lists in this type are nil when empty.
-    package var ulimits: [Ulimit]?
+    @OmitEmpty package var ulimits: [Ulimit] = []
     /// The number of the signal that asks the program to end.
     package var stopSignal: Int32?
     /// The grace period between the stop signal and SIGKILL.
     package var stopGrace: Duration?
     /// Whether the stop signal and grace period apply to every process.
-    ///
-    /// False is stored as nil.
-    package var stopsAllProcesses: Bool?
+    @OmitEmpty package var stopsAllProcesses = false
     /// Whether the time limit stops the job gracefully instead of killing it.
-    ///
-    /// False is stored as nil.
-    package var stopsAtTimeLimit: Bool?
+    @OmitEmpty package var stopsAtTimeLimit = false
     /// Whether the job runs only on a node that has `resources.cpus` free.
-    ///
-    /// False is stored as nil.
-    package var requiresCPUs: Bool?
+    @OmitEmpty package var requiresCPUs = false
     /// Whether the job runs without a seccomp filter, so that an unprivileged CRIU can checkpoint it.
-    ///
-    /// False is stored as nil.
-    package var isPortable: Bool?
+    @OmitEmpty package var isPortable = false
     /// The file to which the program writes its output, if it does not use the job's log.
     package var logFile: String?
     /// The capabilities to add, as sorted names of ``LinuxCapability/all``; they override the dropped ones.
-    package var addedCapabilities: [String]?
+    @OmitEmpty package var addedCapabilities: [String] = []
     /// The capabilities to drop, as sorted names or `ALL`.
-    package var droppedCapabilities: [String]?
+    @OmitEmpty package var droppedCapabilities: [String] = []
     /// Whether the job is isolated from its node and from other users.
     ///
-    /// Admission sets this, not the job file. Stored since state format 10.
-    package var isIsolated: Bool?
+    /// Admission sets this, not the job file.
+    @OmitEmpty package var isIsolated = false
     /// Whether the job has its nodes to itself.
-    ///
-    /// False is stored as nil. Stored since state format 10.
-    package var isExclusive: Bool?
+    @OmitEmpty package var isExclusive = false
     /// Whether the job requests the host network.
-    ///
-    /// False is stored as nil.
-    package var usesHostNetwork: Bool?
+    @OmitEmpty package var usesHostNetwork = false
     /// The Container Device Interface (CDI) names of the requested devices, sorted.
-    package var devices: [String]?
+    @OmitEmpty package var devices: [String] = []
     /// Whether the job may create user and mount namespaces, as Apptainer does.
-    ///
-    /// False is stored as nil. Stored since state format 11.
-    package var nestsContainers: Bool?
+    @OmitEmpty package var nestsContainers = false
     /// The init containers and sidecars.
-    ///
-    /// Stored since state format 11, like the next two.
-    package var extraContainers: [ExtraContainer]?
+    @OmitEmpty package var extraContainers: [ExtraContainer] = []
     /// The mounts of the folders that the job's containers share.
-    package var sharedFolders: [VolumeMount]?
-    var instanceVolumes: [VolumeMount]?
-    var volumes: [VolumeMount]?
-    /// Stored since state format 12.
-    var isFollowed: Bool?
+    @OmitEmpty package var sharedFolders: [VolumeMount] = []
+    @OmitEmpty var instanceVolumes: [VolumeMount] = []
+    @OmitEmpty var volumes: [VolumeMount] = []
+    @OmitEmpty var isFollowed = false
 
     package init() {}
 
     /// The capabilities of root in the container, sorted.
     package var capabilities: [String] {
-        let dropped = droppedCapabilities ?? []
+        let dropped = droppedCapabilities
         let kept = dropped.contains("ALL") ? [] : LinuxCapability.standard.filter { !dropped.contains($0) }
-        return Set(kept + (addedCapabilities ?? [])).sorted()
+        return Set(kept + addedCapabilities).sorted()
     }
 
     /// The added capabilities beyond the default set, which the node must allow.
-    package var nonDefaultCapabilities: [String] { LinuxCapability.beyondDefaults(addedCapabilities ?? []) }
+    package var nonDefaultCapabilities: [String] { LinuxCapability.beyondDefaults(addedCapabilities) }
 
     /// The first added capability that a node with these labels does not allow.
     package func capability(refusedBy labels: [Label]) -> String? {
-        guard addedCapabilities != nil else { return nil }
+        guard !addedCapabilities.isEmpty else { return nil }
         let allowed = labels.first { $0.key == LinuxCapability.labelKey }?.value.split(separator: ",") ?? []
         return nonDefaultCapabilities.first { !allowed.contains($0[...]) }
     }
@@ -110,7 +89,7 @@ extension JobSpecification {
     /// The request sets this, not the job file.
     package var isFollowed: Bool {
         get { givenContainer?.isFollowed == true }
-        set { if newValue != isFollowed { container.isFollowed = newValue ? true : nil } }
+        set { if newValue != isFollowed { container.isFollowed = newValue } }
     }
 }
 
@@ -175,7 +154,7 @@ extension JobSpecification {
 
     /// The grace period after the job's time limit, or nil if the limit kills the job immediately.
     package var timeLimitGrace: Duration? {
-        container.stopsAtTimeLimit == true ? min(stopGrace, ContainerSetup.maximumTimeLimitGrace) : nil
+        container.stopsAtTimeLimit ? min(stopGrace, ContainerSetup.maximumTimeLimitGrace) : nil
     }
 
     /// The path of the job's own log file, with the task index filled in, or `*` if `index` is nil.

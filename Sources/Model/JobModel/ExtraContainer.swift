@@ -52,16 +52,16 @@ extension JobSpecification {
     /// The init containers, followed by the sidecars.
     package var extraContainers: [ExtraContainer] {
         get { givenContainer?.extraContainers ?? [] }
-        set { container.extraContainers = newValue.isEmpty ? nil : newValue }
+        set { container.extraContainers = newValue }
     }
 
     /// Whether the job has an init container or a sidecar.
-    package var hasExtraContainers: Bool { givenContainer?.extraContainers != nil }
+    package var hasExtraContainers: Bool { givenContainer?.extraContainers.isEmpty == false }
 
     /// The mounts of the folders that last as long as the main container.
     package var sharedFolders: [VolumeMount] {
         get { givenContainer?.sharedFolders ?? [] }
-        set { container.sharedFolders = newValue.isEmpty ? nil : newValue }
+        set { container.sharedFolders = newValue }
     }
 
     /// The job without the mounts, volumes, files and secrets of its extra containers.
@@ -83,18 +83,18 @@ extension JobSpecification {
         job.files.imageDigest = extra.image == nil ? files.imageDigest : nil
         job.resources.processLimit = resources.processLimit
         var setup = own.container
-        setup.extraContainers = nil
-        setup.devices = nil
+        setup.extraContainers = []
+        setup.devices = []
         setup.stopSignal = nil
-        setup.stopsAllProcesses = nil
+        setup.stopsAllProcesses = false
         job.container = setup
         return job
     }
 
     /// Adds a container, with the mounts, volumes, files and secrets of a job that describes it alone.
     package mutating func add(_ extra: ExtraContainer, withEntriesOf own: JobSpecification) {
-        func marked<Entry: ContainerEntry>(_ entries: [Entry]?) -> [Entry] {
-            (entries ?? []).map { entry in
+        func marked<Entry: ContainerEntry>(_ entries: [Entry]) -> [Entry] {
+            entries.map { entry in
                 var entry = entry
                 entry.container = extra.name
                 return entry
@@ -104,8 +104,8 @@ extension JobSpecification {
         mounts += marked(own.mounts)
         volumes += marked(own.volumes)
         sharedFolders += marked(own.sharedFolders)
-        if own.files.inputs != nil { files.inputs = (files.inputs ?? []) + marked(own.files.inputs) }
-        if own.files.secrets != nil { files.secrets = (files.secrets ?? []) + marked(own.files.secrets) }
+        files.inputs += marked(own.files.inputs)
+        files.secrets += marked(own.files.secrets)
     }
 
     /// The extra container that a user has named; nil is the main container, for which the name may be empty.
@@ -123,15 +123,12 @@ extension JobSpecification {
     }
 
     private func keepingEntries(of owner: String?) -> JobSpecification {
-        func kept<Entry: ContainerEntry>(_ entries: [Entry]?) -> [Entry]? {
-            let own = (entries ?? []).filter { $0.container == owner }
-            return own.isEmpty ? nil : own
-        }
+        func kept<Entry: ContainerEntry>(_ entries: [Entry]) -> [Entry] { entries.filter { $0.container == owner } }
         var job = self
-        job.mounts = kept(mounts) ?? []
-        job.volumes = kept(volumes) ?? []
-        job.instanceVolumes = kept(instanceVolumes) ?? []
-        job.sharedFolders = kept(sharedFolders) ?? []
+        job.mounts = kept(mounts)
+        job.volumes = kept(volumes)
+        job.instanceVolumes = kept(instanceVolumes)
+        job.sharedFolders = kept(sharedFolders)
         job.files.inputs = kept(files.inputs)
         job.files.secrets = kept(files.secrets)
         return job

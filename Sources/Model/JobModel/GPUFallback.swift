@@ -1,8 +1,6 @@
 /// What a job accepts if no GPU is free on a node that could run it.
 ///
 /// The scheduler decides anew at each placement, and `resources.gpus` then counts only the job's local devices.
-///
-/// Stored since state format 11.
 package struct GPUFallback: Sendable, Codable, Equatable {
     /// The value of `resources.gpus.remote` that selects the cluster's first profile.
     package static let defaultProfile = "allowed"

@@ -45,7 +45,7 @@ package struct HostAccess: Sendable, Equatable {
 
     /// Describes the first of the job's requests that the node denies, and the setting that would allow it.
     package func denial(of job: JobSpecification) -> String? {
-        for name in job.container.devices ?? []
+        for name in job.container.devices
         where !devices.contains(where: { $0 == name || name.hasPrefix($0 + "=") }) {
             return "the device \(name) (`limits.devices`)"
         }
@@ -69,13 +69,13 @@ extension JobSpecification {
 
     /// Whether the job asks for anything that ``HostAccess`` controls.
     package var needsHostAccess: Bool {
-        usesHostNetwork || nestsContainers || givenContainer?.devices != nil || build != nil
+        usesHostNetwork || nestsContainers || givenContainer?.devices.isEmpty == false || build != nil
     }
 
     /// The reason why the job's settings rule out checkpoints and migration, or nil if they do not.
     package var checkpointBlocker: String? {
         if reusesContainer { return "it shares its container with other tasks (`array.reuse`)" }
-        if givenContainer?.devices != nil { return "the state of its `devices` cannot be saved" }
+        if givenContainer?.devices.isEmpty == false { return "the state of its `devices` cannot be saved" }
         if resources.gpuOptions.remoteProfile != nil { return "the state of a remote GPU cannot be saved" }
         if build != nil { return "it builds an image" }
         if hasExtraContainers { return "it has several containers (`init` or `sidecars`)" }

@@ -1,6 +1,4 @@
 /// Options for a job's use of GPUs.
-///
-/// Stored since state format 10.
 package struct GPUOptions: Sendable, Codable, Equatable {
     /// Whether the job shares a device with other jobs, and reserves only the GPU memory that it requests.
     package var isShared = false
@@ -10,11 +8,11 @@ package struct GPUOptions: Sendable, Codable, Equatable {
     ///
     /// It is stored here even for a job without GPUs, because older agents read it from this field.
     package var runTime: Duration?
-    /// The job's alternatives to a local GPU; stored since state format 11.
+    /// The job's alternatives to a local GPU.
     @BoxedOptional package var fallback: GPUFallback?
     /// The profile of a job that may use a remote GPU, and of its server.
     ///
-    /// This is not a key of the job file. Stored since state format 11.
+    /// This is not a key of the job file.
     @BoxedOptional package var remoteProfile: RemoteGPUProfile?
 
     package init() {}

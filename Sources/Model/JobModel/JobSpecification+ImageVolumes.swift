@@ -8,7 +8,7 @@ extension JobSpecification {
     /// An entry of `files` with `folder: true` declares a folder disposable.
     package func unkeptFolders(among folders: [String]) -> [String] {
         let own = mainContainerOnly
-        let inputs = (own.files.inputs ?? []).filter { $0.source == .folder || $0.isReadOnly == true }
+        let inputs = own.files.inputs.filter { $0.source == .folder || $0.isReadOnly }
         var targets: [String] = (own.volumes + own.instanceVolumes + own.sharedFolders).map(\.target)
         targets += own.mounts.map(\.target) + inputs.map(\.target) + (own.datasets ?? []).map(\.target)
         targets += Self.temporaryFolders
@@ -22,10 +22,10 @@ extension JobSpecification {
     /// The first of the main container's input files and secrets that a volume at this folder would hide.
     package func file(hiddenBy folder: String) -> String? {
         let files = mainContainerOnly.files
-        let inputs = (files.inputs ?? []).filter {
-            $0.source != .folder && $0.isReadOnly != true && $0.goesIntoVolume != true
+        let inputs = files.inputs.filter {
+            $0.source != .folder && !$0.isReadOnly && !$0.goesIntoVolume
         }
-        let targets: [String] = inputs.map(\.target) + (files.secrets ?? []).compactMap(\.target)
+        let targets: [String] = inputs.map(\.target) + files.secrets.compactMap(\.target)
         return targets.first { Self.path($0, isIn: folder) || Self.path(folder, isIn: $0) }
     }
 
@@ -45,7 +45,7 @@ extension JobSpecification {
     }
 
     /// The folders at which the instances have volumes for their image.
-    package var imageVolumeFolders: [String] { instanceVolumes.filter { $0.isOfImage == true }.map(\.target) }
+    package var imageVolumeFolders: [String] { instanceVolumes.filter { $0.isOfImage }.map(\.target) }
 
     private static func path(_ path: String, isIn folder: String) -> Bool {
         path.split(separator: "/").starts(with: folder.split(separator: "/"))

@@ -8,7 +8,7 @@ extension JobSpecification {
     /// Whether a batch system runs the job.
     ///
     /// Its file paths are then relative to its working folder.
-    package var isMirrored: Bool { givenExtraKeys?[Self.batchScriptKey] != nil }
+    package var isMirrored: Bool { extraKeys[Self.batchScriptKey] != nil }
 
     /// Whether the job runs in its own container, and so has an image.
     package var hasContainer: Bool { execution.hasContainer }

@@ -49,7 +49,7 @@ extension JobSpecification {
     /// Whether the job gets a checkpoint at its time limit, whatever its `checkpoint.recovery`.
     package var checkpointsAtTimeLimit: Bool {
         scheduling.timeLimit != nil && checkpointBlocker == nil && !resources.hasUnsavableGPUs
-            && container.isAttended != true && !execution.isExternallyManaged
+            && !container.isAttended && !execution.isExternallyManaged
     }
 
     /// Whether the program can still write between the checkpoint at its time limit and its end.
@@ -58,7 +58,7 @@ extension JobSpecification {
     }
 
     private var isRestorable: Bool {
-        checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && container.isAttended != true
+        checkpoint.recovery == .restore && !resources.hasUnsavableGPUs && !container.isAttended
             && !execution.isExternallyManaged
     }
 }

@@ -24,14 +24,12 @@ extension JobSpecification {
         package var roles: [NodeRole] = []
         /// The allowed nodes, sorted.
         package var nodes: [NodeID] = []
-        /// The nodes that the job must not use, sorted; nil when empty.
-        ///
-        /// Stored since state format 11.
-        package var excludedNodes: [NodeID]?
+        /// The nodes that the job must not use, sorted.
+        @OmitEmpty package var excludedNodes: [NodeID] = []
         /// The labels that the node must have, sorted by key.
         package var labels: [Label] = []
         /// Alternative sets of labels; the node must have all labels of at least one set.
-        package var labelAlternatives: [[Label]]?
+        @OmitEmpty package var labelAlternatives: [[Label]] = []
         package init() {}
     }
 

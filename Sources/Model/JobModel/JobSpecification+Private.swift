@@ -2,63 +2,70 @@ import ClusterModel
 
 // The parts of a job that only its owner, administrators and its node may read.
 extension JobSpecification {
-    /// The texts that are encrypted together with the environment's values.
+    /// The texts that are encrypted together with the environment's values, in the order of ``SensitiveKind``.
     ///
-    /// These are inline file contents, the query strings of file URLs, the webhook's URL after its host, private extra
-    /// keys, the environments of steps and extra containers, the arguments of a build, and the input file names and
-    /// messages of a function call. The setter expects the same number and order of strings that the getter returns.
+    /// The setter expects the same number and order of strings that the getter returns.
     package var sensitiveFields: [String] {
-        get {
-            // A fast path, because this getter runs whenever a job record is stored.
-            guard hasFiles || notify != nil || givenExtraKeys != nil || steps != nil || hasExtraContainers else {
-                return []
-            }
-            let fileParts =
-                (files.inputs ?? []).compactMap(\.sensitiveField) + (files.stageOut ?? []).compactMap(\.sensitiveField)
-            let stepParts: [String] = (steps ?? []).flatMap(\.environment).map(\.value)
-            let buildParts: [String] = (build?.options.arguments ?? []).map(\.value)
-            let containerParts: [String] = extraContainers.flatMap(\.environment).map(\.value)
-            let parts: [String] = fileParts + buildParts + stepParts + containerParts
-            let inputs = files.call?.inputs ?? []
-            let callParts: [String] = inputs.map(\.name) + inputs.compactMap(\.content)
-            return parts
-                + [notify?.url.flatMap(Self.webhookParts)?.hidden].compactMap(\.self)
-                + privateExtraPaths.compactMap { extraKeys[$0]?.text } + callParts
+        get { mayHaveSensitiveFields ? SensitiveKind.allCases.flatMap(values) : [] }
+        set { setSensitiveFields(newValue, layout: sensitiveLayout) }
+    }
+
+    /// What the strings of ``sensitiveFields`` are.
+    package var sensitiveLayout: [SensitiveGroup] { layout(of: SensitiveKind.allCases) }
+
+    /// Puts decrypted texts into their fields; returns false and changes nothing if they do not fit this job.
+    ///
+    /// Fields of a kind that `layout` lacks keep their values.
+    @discardableResult
+    package mutating func setSensitiveFields(_ texts: [String], layout: [SensitiveGroup]) -> Bool {
+        guard layout == self.layout(of: layout.map(\.kind)), texts.count == layout.reduce(0, { $0 + $1.count }) else {
+            return false
         }
-        set {
-            var remainingParts = newValue[...]
-            // A copy, since each change through `files` would copy all entries.
-            var updatedFiles = files
-            for (index, input) in (files.inputs ?? []).enumerated() where input.sensitiveField != nil {
-                updatedFiles.inputs?[index].sensitiveField = remainingParts.popFirst()
-            }
-            for (index, output) in (files.stageOut ?? []).enumerated() where output.sensitiveField != nil {
-                updatedFiles.stageOut?[index].sensitiveField = remainingParts.popFirst()
-            }
-            for index in (build?.options.arguments ?? []).indices {
-                updatedFiles.build?.options.arguments[index].value = remainingParts.popFirst() ?? ""
-            }
-            files = updatedFiles
-            for (index, step) in (steps ?? []).enumerated() {
-                steps?[index].environment = step.environment.map {
-                    EnvironmentVariable(name: $0.name, value: remainingParts.popFirst() ?? "")
-                }
-            }
-            for (index, extra) in extraContainers.enumerated() {
-                extraContainers[index].environment = extra.environment.map {
-                    EnvironmentVariable(name: $0.name, value: remainingParts.popFirst() ?? "")
-                }
-            }
-            if let url = notify?.url.flatMap(Self.webhookParts) {
-                notify?.url = url.visible + (remainingParts.popFirst() ?? "")
-            }
-            for path in privateExtraPaths { extraKeys[path]?.text = remainingParts.popFirst() ?? "" }
-            guard var call = files.call else { return }
-            for index in call.inputs.indices { call.inputs[index].name = remainingParts.popFirst() ?? "" }
-            for index in call.inputs.indices where call.inputs[index].content != nil {
-                call.inputs[index].content = remainingParts.popFirst() ?? ""
-            }
-            files.call = call
+        var rest = texts[...]
+        for group in layout { setValues(of: group.kind) { rest.removeFirst() } }
+        return true
+    }
+
+    /// How many fields the job has of each of these kinds, without the kinds of which it has none.
+    package func layout(of kinds: [SensitiveKind]) -> [SensitiveGroup] {
+        guard mayHaveSensitiveFields else { return [] }
+        return kinds.map { SensitiveGroup(kind: $0, count: values(of: $0).count) }.filter { $0.count > 0 }
+    }
+
+    /// A fast check, because ``sensitiveFields`` is read whenever a job record is stored.
+    private var mayHaveSensitiveFields: Bool {
+        hasFiles || notify != nil || !extraKeys.isEmpty || steps != nil || hasExtraContainers
+    }
+
+    private func values(of kind: SensitiveKind) -> [String] {
+        switch kind {
+        case .inputs: givenFiles?.inputs.compactMap(\.sensitiveField) ?? []
+        case .stagedOutputs: givenFiles?.stageOut.compactMap(\.sensitiveField) ?? []
+        case .buildArguments: build?.options.arguments.map(\.value) ?? []
+        case .stepVariables: (steps ?? []).flatMap(\.environment).map(\.value)
+        case .containerVariables: extraContainers.flatMap(\.environment).map(\.value)
+        case .webhook: notify?.url.flatMap(Self.webhookParts).map { [$0.hidden] } ?? []
+        case .extraKeys: privateExtraPaths.compactMap { extraKeys[$0]?.text }
+        case .callInputNames: givenFiles?.call?.inputs.map(\.name) ?? []
+        case .callMessages: givenFiles?.call?.inputs.compactMap(\.content) ?? []
+        }
+    }
+
+    /// Calls `next` once for each field of a kind, in the order of `values(of:)`.
+    private mutating func setValues(of kind: SensitiveKind, to next: () -> String) {
+        func replaceValues(in variables: inout [EnvironmentVariable]) {
+            for index in variables.indices { variables[index].value = next() }
+        }
+        switch kind {
+        case .inputs: files.inputs.update { if $0.sensitiveField != nil { $0.sensitiveField = next() } }
+        case .stagedOutputs: files.stageOut.update { if $0.sensitiveField != nil { $0.sensitiveField = next() } }
+        case .buildArguments: files.build?.options.arguments.update { $0.value = next() }
+        case .stepVariables: steps?.update { replaceValues(in: &$0.environment) }
+        case .containerVariables: extraContainers.update { replaceValues(in: &$0.environment) }
+        case .webhook: if let url = notify?.url.flatMap(Self.webhookParts) { notify?.url = url.visible + next() }
+        case .extraKeys: for path in privateExtraPaths { extraKeys[path]?.text = next() }
+        case .callInputNames: files.call?.inputs.update { $0.name = next() }
+        case .callMessages: files.call?.inputs.update { if $0.content != nil { $0.content = next() } }
         }
     }
 
@@ -74,10 +81,10 @@ extension JobSpecification {
     /// Returns false and changes nothing if the two have different files or private keys.
     package mutating func copySensitiveFields(of other: JobSpecification) -> Bool {
         func targets(_ job: JobSpecification) -> [String] {
-            (job.files.inputs ?? []).filter { $0.sensitiveField != nil }.map(\.target) + job.privateExtraPaths
+            job.files.inputs.filter { $0.sensitiveField != nil }.map(\.target) + job.privateExtraPaths
                 + (job.build?.options.arguments ?? []).map(\.name)
         }
-        guard targets(self) == targets(other), sensitiveFields.count == other.sensitiveFields.count else {
+        guard targets(self) == targets(other), sensitiveLayout == other.sensitiveLayout else {
             return false
         }
         let stepVariables = [self, other].map { job in job.steps?.map { $0.environment.map(\.name) } }
@@ -91,7 +98,7 @@ extension JobSpecification {
     /// Sets the container's environment, and expands its variables in the command if the job asks for that.
     package mutating func applyEnvironment(with variables: [EnvironmentVariable]) throws(TemplateError) {
         environment = variables
-        guard files.expandsCommand == true else { return }
+        guard files.expandsCommand else { return }
         let values = Dictionary(variables.map { ($0.name, $0.value) }) { $1 }
         var byteCount = 0
         func expanded(_ word: String) throws(TemplateError) -> String {
@@ -131,5 +138,11 @@ extension InputFile {
 extension String {
     fileprivate func splitting(after mark: Index) -> (visible: String, hidden: String) {
         (String(self[...mark]), String(self[mark...].dropFirst()))
+    }
+}
+
+extension Array {
+    fileprivate mutating func update(_ body: (inout Element) -> Void) {
+        for index in indices { body(&self[index]) }
     }
 }

@@ -1,7 +1,5 @@
 extension JobSpecification {
     /// The job file keys that control when a job may start.
-    ///
-    /// Stored since state format 10.
     package enum StartKey: String, CaseIterable {
         case hold, notBefore, notAfter
     }
@@ -13,5 +11,5 @@ extension JobSpecification {
     /// The time by which the job must have ended.
     package var notAfter: Timestamp? { text(of: .notAfter).flatMap(Timestamp.init(text:)) }
 
-    private func text(of key: StartKey) -> String? { givenExtraKeys?[key.rawValue]?.text }
+    private func text(of key: StartKey) -> String? { extraKeys[key.rawValue]?.text }
 }

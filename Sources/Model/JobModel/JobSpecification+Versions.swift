@@ -18,12 +18,6 @@ package struct ExtraKey: Sendable, Codable, Equatable {
 }
 
 extension JobSpecification {
-    /// The keys without a field of their own, by path.
-    package var extraKeys: [String: ExtraKey] {
-        get { givenExtraKeys ?? [:] }
-        set { givenExtraKeys = newValue.isEmpty ? nil : newValue }
-    }
-
     /// The lowest version of the cluster's state format at which this job can be submitted.
     ///
     /// Agents that support only an older version would ignore one of the job's keys.
@@ -33,18 +27,19 @@ extension JobSpecification {
     ///
     /// Replicas of all releases must compute the same value. `JobKeyTests` checks it against the key declarations.
     private var versionOfFields: Int {
-        if files.stageOut?.contains(where: { $0.isOptional != nil }) == true { return 12 }
-        if constraints.labelAlternatives != nil || build?.options.usesCUDA != nil || build?.options.gitVersion != nil {
+        if files.stageOut.contains(where: { $0.isOptional }) { return 12 }
+        if !constraints.labelAlternatives.isEmpty || build?.options.usesCUDA != nil || build?.options.gitVersion != nil
+        {
             return 12
         }
-        if volumes.contains(where: { $0.isShared != nil || $0.isExclusive != nil }) { return 11 }
+        if volumes.contains(where: { $0.isShared || $0.isExclusive }) { return 11 }
         if stack != nil { return 11 }
         if function?.runOn != nil || function?.lambdaTimeLimit != nil { return 11 }
-        if volumes.contains(where: { $0.isFilledFromImage != nil }) { return 11 }
-        if files.inputs?.contains(where: { $0.isReadOnly != nil || $0.goesIntoVolume != nil }) == true { return 11 }
+        if volumes.contains(where: { $0.isFilledFromImage }) { return 11 }
+        if files.inputs.contains(where: { $0.isReadOnly || $0.goesIntoVolume }) { return 11 }
         if hasExtraContainers || !instanceVolumes.isEmpty { return 11 }
         if resources.maxMemory != nil { return 11 }
-        if resources.licences != nil { return 11 }
+        if !resources.licences.isEmpty { return 11 }
         if resources.gpuFallback != nil { return 11 }
         if usesProjectKeys { return 11 }
         if checkpoint.onConflict != nil { return 11 }
@@ -53,26 +48,26 @@ extension JobSpecification {
         if steps != nil { return JobStep.stateVersion }
         if files.readsPublicBucket || files.trigger?.isDICOMweb == true { return 11 }
         if files.trigger?.queue != nil { return 11 }
-        if constraints.excludedNodes != nil { return 11 }
+        if !constraints.excludedNodes.isEmpty { return 11 }
         if nestsContainers || build != nil { return 11 }
         if service?.routes.contains(where: { $0.options != ServiceRoute.Options() }) == true { return 11 }
-        if service?.aliases != nil || service?.portAliases != nil { return 11 }
-        if service?.restartsOnlyOnFailure != nil { return 11 }
+        if service?.aliases.isEmpty == false || service?.portAliases.isEmpty == false { return 11 }
+        if service?.restartsOnlyOnFailure == true { return 11 }
         if service?.acmeHosts.isEmpty == false { return 11 }
-        if service?.readiness?.headers != nil || service?.liveness?.headers != nil { return 11 }
-        if files.secrets?.contains(where: { $0.mode != nil }) == true { return 11 }
-        if service != nil || function != nil || after?.contains(where: { $0.on == .ready }) == true { return 10 }
-        if after?.contains(where: { $0.on == .start }) == true { return 10 }
+        if service?.readiness?.headers.isEmpty == false || service?.liveness?.headers.isEmpty == false { return 11 }
+        if files.secrets.contains(where: { $0.mode != nil }) { return 11 }
+        if service != nil || function != nil || after.contains(where: { $0.on == .ready }) { return 10 }
+        if after.contains(where: { $0.on == .start }) { return 10 }
         let setup = container
-        if gang != nil || isExclusive || setup.usesHostNetwork != nil || setup.devices != nil { return 10 }
-        if setup.volumes != nil { return 10 }
-        let flags = [setup.stopsAllProcesses, setup.stopsAtTimeLimit, setup.requiresCPUs, files.expandsCommand]
-        if flags.contains(where: { $0 != nil }) || setup.logFile != nil || isIsolated || isPortable { return 10 }
+        if gang != nil || isExclusive || setup.usesHostNetwork || !setup.devices.isEmpty { return 10 }
+        if !setup.volumes.isEmpty { return 10 }
+        if setup.stopsAllProcesses || setup.stopsAtTimeLimit || setup.requiresCPUs || files.expandsCommand { return 10 }
+        if setup.logFile != nil || isIsolated || isPortable { return 10 }
         if files.usesStaging { return 10 }
         if usesDatasets { return 10 }
         if resources.givenGPUOptions != nil { return 10 }
         if hasFlow || hasSchedulingKeys || hasFiles || givenContainer != nil || notify != nil { return 9 }
-        if retries.finalExitCodes != nil { return 9 }
+        if !retries.finalExitCodes.isEmpty { return 9 }
         if !arguments.isEmpty { return 7 }
         // Keep these two checks in this order, although the lower version comes first. Version 6 checked in this order,
         // so its Raft logs may contain a job with both keys that was accepted at state version 5.

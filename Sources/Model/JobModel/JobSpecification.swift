@@ -33,7 +33,7 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     package var objective: Objective?
     /// The cluster's estimate of the job's work, for a job that has a deadline but declares no amount of work.
     ///
-    /// This is not a key of the job file. Stored since state format 11.
+    /// This is not a key of the job file.
     @BoxedOptional package var estimate: WorkEstimate?
     package var policy: Policy
     /// The tolerated lead of the job over its planned progress, as a fraction; 0.2 is 20 %.
@@ -48,48 +48,37 @@ package struct JobSpecification: Sendable, Codable, Equatable {
     @BoxedOptional package var array: TaskArray?
     @BoxedOptional package var schedule: Schedule?
     /// The programs that run in sequence; ``image`` and ``command`` are those of the current one.
-    ///
-    /// Stored since state format 11.
     package var steps: [JobStep]?
-    /// The job's dependencies; nil rather than empty.
-    package var after: [Dependency]?
+    /// The job's dependencies.
+    @OmitEmpty package var after: [Dependency] = []
     /// What happens if a dependency can no longer be met; nil cancels the job.
     package var ifNever: UnmetDependencyPolicy?
-    // In these fields nil stands for the default, so that older specifications are read and written unchanged.
-    // A `given` field stores the value behind the computed property of the same name.
+    // A `given` field stores the value behind the computed property of the same name, with nil for its default.
     var partitionRule: PartitionRule?
     @BoxedOptional var givenConstraints: Constraints?
     var givenSpread: Spread?
     @BoxedOptional var givenScheduling: SchedulingOptions?
-    var givenArguments: [String]?
     @BoxedOptional var givenContainer: ContainerSetup?
     @BoxedOptional var givenFiles: JobFiles?
-    var givenExtraKeys: [String: ExtraKey]?
+    /// The arguments for ``command`` or the image's entry point, like `args` in Kubernetes.
+    @OmitEmpty package var arguments: [String] = []
+    /// The keys without a field of their own, by path.
+    @OmitEmpty package var extraKeys: [String: ExtraKey] = [:]
     /// The notifications about the job's end, if any.
     @BoxedOptional package var notify: Notify?
     /// The settings of a service, which its versions and instances also carry.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package var service: ServiceSettings?
     /// The stack of a service or step, which versions and instances also carry.
     ///
-    /// This is not a key of the job file. Stored since state format 11.
+    /// This is not a key of the job file.
     @BoxedOptional package var stack: StackMember?
     /// The settings of a function, which its calls also carry.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package var function: FunctionSettings?
     /// The git branch that a service or function follows.
-    ///
-    /// Stored since state format 11.
     @BoxedOptional package var delivery: DeliverySettings?
     /// The settings of a gang (multi-node job), which its members also carry.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package var gang: GangSettings?
     /// The datasets that the job reads, or nil if there are none.
-    ///
-    /// Stored since state format 10.
     package var datasets: [DatasetUse]?
     /// The only sites that may have any data of this job, sorted; nil means all.
     ///
@@ -107,19 +96,9 @@ package struct JobSpecification: Sendable, Codable, Equatable {
         case givenSpread = "spread"
         case givenScheduling = "terms"
         case array, schedule, after, ifNever, notify, service, function, gang
-        case datasets, allowedSites, estimate, steps
-        case delivery
-        case stack
-        case givenArguments = "arguments"
+        case datasets, allowedSites, estimate, steps, delivery, stack, arguments, extraKeys
         case givenContainer = "container"
         case givenFiles = "files"
-        case givenExtraKeys = "extraKeys"
-    }
-
-    /// The arguments for ``command`` or the image's entry point, like `args` in Kubernetes.
-    package var arguments: [String] {
-        get { givenArguments ?? [] }
-        set { givenArguments = newValue.isEmpty ? nil : newValue }
     }
 
     package init(name: String, kind: Kind, image: ImageSource) {
@@ -153,8 +132,6 @@ extension JobSpecification {
         /// A reference that skopeo understands, for example `docker://alpine:3.20`.
         case registry(reference: String)
         /// A version of a dataset that holds an OCI image layout.
-        ///
-        /// Stored since state format 11.
         case dataset(DatasetReference)
     }
 
@@ -179,8 +156,6 @@ extension JobSpecification {
         /// Whether the container may only read it.
         package var isReadOnly: Bool
         /// The extra container that gets it; nil is the main container.
-        ///
-        /// Stored since state format 11.
         package var container: String?
         package init(source: String, target: String, isReadOnly: Bool) {
             self.source = source
@@ -200,18 +175,16 @@ extension JobSpecification {
         /// The kernel kills a container that exceeds the limit.
         package var memory: ByteCount?
         /// The ceiling for automatic increases of the memory limit; nil means that the limit is never raised.
-        ///
-        /// Stored since state format 11.
         package var maxMemory: ByteCount?
         /// GPU devices, whole or shared.
         package var gpus: Int = 0
         /// The required model and memory of each GPU; nil means any.
         package var gpuKind: GPUKind?
         var givenGPUOptions: GPUOptions?
-        /// The licences that the job holds while it runs, sorted by name; nil rather than empty.
+        /// The licences that the job holds while it runs, sorted by name.
         ///
-        /// A gang needs them once, and not for each member. Stored since state format 11.
-        package var licences: [LicenceCount]?
+        /// A gang needs them once, and not for each member.
+        @OmitEmpty package var licences: [LicenceCount] = []
         /// The maximum number of processes and threads.
         package var processLimit: Int = 4096
         package init() {}
@@ -230,8 +203,6 @@ extension JobSpecification {
         /// each start takes.
         case iterations(count: Int, expected: Duration, startOverhead: Duration, deadline: Duration)
         /// Complete within `frame` of the submission; the cluster estimates the work.
-        ///
-        /// Stored since state format 11.
         case deadline(frame: Duration)
     }
 
@@ -250,8 +221,8 @@ extension JobSpecification {
         /// Wait before the first retry; doubles each time.
         package var backoff: Duration = .seconds(1)
         package var maximumBackoff: Duration = .seconds(300)
-        /// The exit codes that fail the job without a retry, or nil if there are none.
-        package var finalExitCodes: [Int]?
+        /// The exit codes that fail the job without a retry.
+        @OmitEmpty package var finalExitCodes: [Int] = []
         package init() {}
     }
 
@@ -284,7 +255,6 @@ extension JobSpecification {
         package var recovery: Recovery = .restore
         /// Whether established TCP connections are kept in the images.
         package var tcpEstablished: Bool = false
-        // In these fields nil stands for the default, so that older rules are read and written unchanged.
         var givenReplicas: Int?
         /// Whether one copy must be at another site; nil uses the cluster's setting.
         package var otherSite: Bool?
@@ -293,7 +263,7 @@ extension JobSpecification {
         /// The action when files outside the container have changed since the checkpoint.
         ///
         /// If nil, the job restarts from the beginning when its own writes to those files cannot be rolled back, and is
-        /// restored otherwise. Stored since state format 11.
+        /// restored otherwise.
         package var onConflict: ConflictPolicy?
         package init() {}
 

@@ -41,7 +41,7 @@ extension JobSpecification {
 
     /// The paths and patterns whose files pass from one step to the next; their destinations have no meaning.
     package var pathsSharedBySteps: [StagedOutput] {
-        let paths = (files.inputs ?? []).map(\.target) + (steps ?? []).flatMap { $0.streams.values.sorted() }
-        return (files.stageOut ?? []) + paths.map { StagedOutput($0, to: .node(path: $0)) }
+        let paths = files.inputs.map(\.target) + (steps ?? []).flatMap { $0.streams.values.sorted() }
+        return files.stageOut + paths.map { StagedOutput($0, to: .node(path: $0)) }
     }
 }

@@ -26,5 +26,5 @@ package struct LicenceCount: Sendable, Codable, Hashable {
 
 extension JobSpecification {
     /// How many licences of a name the job needs.
-    package func licenceCount(of name: String) -> Int { resources.licences?.first { $0.name == name }?.count ?? 0 }
+    package func licenceCount(of name: String) -> Int { resources.licences.first { $0.name == name }?.count ?? 0 }
 }

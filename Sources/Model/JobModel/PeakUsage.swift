@@ -18,7 +18,7 @@ package struct PeakUsage: Sendable, Codable, Equatable {
     /// The most vCPUs in use between two samples; nil for a container that ended too soon.
     package var vcpus: VCPUCount?
     /// True if no more CPU than `vcpus` was available to the job, so that its real demand may be higher.
-    package var isCPULimited: Bool?
+    @OmitEmpty package var isCPULimited = false
     /// The idleness of the container that was measured for the longest time.
     package var idleness: Idleness?
 
@@ -28,7 +28,7 @@ package struct PeakUsage: Sendable, Codable, Equatable {
     }
 
     /// The number of vCPUs that the job can keep busy; nil if that is unknown, as when the job was CPU-limited.
-    package var parallelism: VCPUCount? { isCPULimited == true ? nil : vcpus }
+    package var parallelism: VCPUCount? { isCPULimited ? nil : vcpus }
 
     /// The parallelism in whole threads.
     ///

@@ -3,8 +3,6 @@ package import ClusterModel
 /// An administrator's description of a program that forwards a job's GPU calls to a server on another node.
 ///
 /// Admission copies it into the job, so a job keeps its profile under any leader.
-///
-/// Stored since state format 11.
 package struct RemoteGPUProfile: Sendable, Codable, Equatable {
     /// How long a job waits for its server, which may have to pull a large image.
     package static let startTimeout = Duration.seconds(900)

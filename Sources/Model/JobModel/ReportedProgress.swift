@@ -56,9 +56,9 @@ package struct ReportedProgress: Sendable, Codable, Equatable {
 
 extension JobSpecification {
     /// The regular expression that finds the job's progress, if the job file has one.
-    package var progressPattern: String? { givenExtraKeys?["progress.pattern"]?.text }
+    package var progressPattern: String? { extraKeys["progress.pattern"]?.text }
     /// The path in the container from which progress is read instead of the output, if the job file has one.
-    package var progressFile: String? { givenExtraKeys?["progress.file"]?.text }
+    package var progressFile: String? { extraKeys["progress.file"]?.text }
     /// Whether the job file has the key `progress`.
     package var reportsProgress: Bool { progressPattern != nil || progressFile != nil }
 
@@ -67,7 +67,7 @@ extension JobSpecification {
     /// Each call compiles the pattern.
     package var progressFormat: ProgressFormat? {
         guard reportsProgress else { return nil }
-        let total = givenExtraKeys?["progress.total"].flatMap { Double($0.text) }
+        let total = extraKeys["progress.total"].flatMap { Double($0.text) }
         return try? ProgressFormat(pattern: progressPattern, total: total)
     }
 }

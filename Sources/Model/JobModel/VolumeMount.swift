@@ -10,33 +10,23 @@ package struct VolumeMount: Sendable, Codable, Equatable {
     /// Whether the container may only read it.
     package var isReadOnly: Bool
     /// True if the service's file allows several writers at once.
-    ///
-    /// Stored since state format 11.
-    package var isShared: Bool?
+    @OmitEmpty package var isShared = false
     /// True if the service's instance must be the only writer.
     ///
-    /// Set at admission, and stored since state format 11.
-    package var isExclusive: Bool?
+    /// Set at admission.
+    @OmitEmpty package var isExclusive = false
     /// True if an empty volume first gets the files that the image has at `target`.
-    ///
-    /// Stored since state format 11.
-    package var isFilledFromImage: Bool?
+    @OmitEmpty package var isFilledFromImage = false
     /// The nodes that can reach the volume's storage.
     ///
     /// Admission copies them here, so that placement need not look up the volume.
     package var nodes: JobSpecification.Constraints?
     /// The extra container that gets it; nil is the main container.
-    ///
-    /// Stored since state format 11.
     package var container: String?
     /// Set if each instance of a service gets a volume of its own.
-    ///
-    /// Stored since state format 11.
     package var perInstance: InstanceVolume?
     /// True if the mount stands for a `VOLUME` of the image, and is not in the service's file.
-    ///
-    /// Stored since state format 12.
-    package var isOfImage: Bool?
+    @OmitEmpty package var isOfImage = false
 
     package init(name: String, target: String, isReadOnly: Bool = false) {
         self.name = name
@@ -61,13 +51,13 @@ extension JobSpecification {
     /// The mounts of a service that become `volumes` of each instance, under the names of ``volumeName(_:ofOrdinal:)``.
     package var instanceVolumes: [VolumeMount] {
         get { givenContainer?.instanceVolumes ?? [] }
-        set { container.instanceVolumes = newValue.isEmpty ? nil : newValue }
+        set { container.instanceVolumes = newValue }
     }
 
     /// The volume that one of a service's ``instanceVolumes`` stands for in the instance with this ordinal.
     package func volumeName(_ mount: VolumeMount, ofOrdinal ordinal: Int) -> String {
         // The file's author has not left room in the service's name for that of such a volume.
-        let isLong = mount.isOfImage == true && name.count > 38
+        let isLong = mount.isOfImage && name.count > 38
         let service = isLong ? "\(name.prefix(31))-\(hexDigits(stableHash(name), count: 6))" : name
         return "\(service)-\(mount.name)-\(ordinal)"
     }
@@ -81,11 +71,11 @@ extension JobSpecification {
     /// The volumes that the job mounts.
     package var volumes: [VolumeMount] {
         get { givenContainer?.volumes ?? [] }
-        set { container.volumes = newValue.isEmpty ? nil : newValue }
+        set { container.volumes = newValue }
     }
 
     /// Whether the job must be the only writer of one of its volumes.
-    package var hasExclusiveVolume: Bool { volumes.contains { $0.isExclusive == true } }
+    package var hasExclusiveVolume: Bool { volumes.contains { $0.isExclusive } }
 
     /// Whether the job can write files that outlive its container.
     package var hasWritableStorage: Bool {
@@ -94,7 +84,7 @@ extension JobSpecification {
 
     /// A service's writable volumes that are not marked as shared.
     package var unsharedVolumes: [VolumeMount] {
-        type.isReplicated ? volumes.filter { !$0.isReadOnly && $0.isShared != true } : []
+        type.isReplicated ? volumes.filter { !$0.isReadOnly && !$0.isShared } : []
     }
 }
 

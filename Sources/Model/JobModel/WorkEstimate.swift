@@ -1,6 +1,6 @@
 /// The estimated total CPU time and run time of a job, with the source of the estimate.
 ///
-/// For an array, a function or a schedule it describes one task, call or run. Stored since state format 11.
+/// For an array, a function or a schedule it describes one task, call or run.
 package struct WorkEstimate: Sendable, Codable, Equatable {
     /// The evidence for an estimate.
     package enum Source: String, Sendable, Codable, CaseIterable {

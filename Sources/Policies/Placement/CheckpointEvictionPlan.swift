@@ -29,7 +29,7 @@ package struct CheckpointEvictionPlan: Sendable {
             return []
         }
         let surplus = state.jobs(in: .checkpointOn(node)).filter { !$0.state.isFinal }.flatMap { job in
-            job.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
+            job.checkpoints.catalog.filter { $0.state == .complete && $0.holders.contains(node) && !job.isNeeded($0) }
                 .filter { state.gang(of: job)?.needsCheckpoint($0.generation) != true }
                 .map { (job: job.id, entry: $0) }
         }.sorted { ($0.entry.taken, $0.job, $0.entry.generation) < ($1.entry.taken, $1.job, $1.entry.generation) }

@@ -72,10 +72,10 @@ package struct CopyPlan: Sendable {
     private func commands(for job: JobRecord, _ view: inout View) -> [Command] {
         let count = job.specification.checkpoint.replicas + 1
         var commands: [Command] = []
-        var isCopying = job.catalog.contains { entry in
+        var isCopying = job.checkpoints.catalog.contains { entry in
             entry.state == .complete && !entry.wantedCopies.filter(view.canFetch).isEmpty
         }
-        for entry in job.catalog.reversed() where entry.state == .complete && entry.seal != nil {
+        for entry in job.checkpoints.catalog.reversed() where entry.state == .complete && entry.seal != nil {
             let live = entry.holders.filter(view.isLive)
             guard !live.isEmpty else { continue }
             let replicaHolders = entry.holders.filter(view.countsAsReplica)
@@ -132,7 +132,7 @@ package struct CopyPlan: Sendable {
             multiSiteSince = state.sites.firstJoined
             nodes = Dictionary(state.nodes.filter { $0.state != .left }.map { ($0.node, $0) }) { first, _ in first }
             for job in state.jobs(in: .checkpointed) {
-                for entry in job.catalog {
+                for entry in job.checkpoints.catalog {
                     for node in entry.holders + entry.wantedCopies {
                         storedBytes[node, default: 0] += entry.stored.rawValue
                     }
@@ -200,7 +200,8 @@ package struct CopyPlan: Sendable {
         ) -> [NodeID] {
             let origin = nodes[entry.node]?.site ?? existingHolders.compactMap { nodes[$0]?.site }.first
             let previousHolders =
-                job.catalog.last { $0.state == .complete && $0.generation < entry.generation }?.holders ?? []
+                job.checkpoints.catalog.last { $0.state == .complete && $0.generation < entry.generation }?.holders
+                ?? []
             var chosen: [NodeID] = []
             let platform = entry.platform ?? nodes[entry.node]?.platform
             let hash = stableHash(job.id.rawValue)

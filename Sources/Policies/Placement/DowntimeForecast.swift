@@ -28,7 +28,9 @@ struct DowntimeForecast: Sendable {
     /// `base` and `bytesPerSecond` define the default model; the rate covers dump, transfer and restore together.
     init(_ jobs: [JobRecord], base: Duration, bytesPerSecond: Int64) {
         let defaultModel = (base: base.inSeconds, perByte: 1 / Double(max(1, bytesPerSecond)))
-        let recentMigrations = jobs.compactMap(\.lastMove).sorted { ($0.at, $0.bytes) < ($1.at, $1.bytes) }.suffix(
+        let recentMigrations = jobs.compactMap(\.migrations.lastMeasured).sorted {
+            ($0.at, $0.bytes) < ($1.at, $1.bytes)
+        }.suffix(
             Self.limit
         )
         let isLazy = recentMigrations.last?.isLazy ?? false
@@ -48,7 +50,7 @@ struct DowntimeForecast: Sendable {
     /// The predicted downtime of a job with `size` bytes of memory.
     func downtime(of job: JobRecord, size: ByteCount) -> Prediction {
         let bytes = Double(size.rawValue)
-        if let lastMigration = job.lastMove, lastMigration.isLazy == (postCopyDowntime != nil) {
+        if let lastMigration = job.migrations.lastMeasured, lastMigration.isLazy == (postCopyDowntime != nil) {
             // Memory that the job has gained since then lengthens only a full copy.
             let extraSeconds =
                 lastMigration.isLazy
@@ -64,7 +66,7 @@ struct DowntimeForecast: Sendable {
         if let postCopyDowntime { return Prediction(duration: postCopyDowntime, source: basis) }
         guard sampleCount > 0 else {
             return Prediction(
-                duration: .seconds(saturating: fullCopySeconds(bytes)) + (job.newestGoodCheckpoint?.frozen ?? .zero),
+                duration: .seconds(saturating: fullCopySeconds(bytes)) + (job.checkpoints.newestGood?.frozen ?? .zero),
                 source: ""
             )
         }

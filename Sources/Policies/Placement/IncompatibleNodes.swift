@@ -13,7 +13,7 @@ package struct IncompatibleNodes: Sendable {
 
     /// Fails if some node is compatible and only lacks capacity.
     init?(for job: PlacementCandidate, of record: JobRecord, among views: [NodeView]) {
-        guard let resumption = record.resumption, job.platform != nil else { return nil }
+        guard let resumption = record.checkpoints.resumption, job.platform != nil else { return nil }
         generation = resumption.generation
         jobName = record.specification.name
         for view in views where view.record.state != .left {

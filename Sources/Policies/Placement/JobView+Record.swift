@@ -9,15 +9,15 @@ extension JobView {
         cpuLimit = record.cpuLimit
         pinnedAllocation = record.fixedAllocation
         started = record.firstStarted
-        consumed = record.progress(at: now)
+        consumed = record.creditedCPUTime(at: now)
         if estimate?.idleTime != nil { runTime = record.runTime(at: now) }
-        completedIterations = record.completedIterations
-        iterations = record.measuredIterations.map {
+        completedIterations = record.progress.completedIterations
+        iterations = record.progress.measuredIterations.map {
             MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)
         }
         if record.specification.kind == .iterative, let started = record.incarnationStarted {
             iterationStarted = started
-            iterationConsumed = max(.zero, record.ledger.total - record.iterationBase)
+            iterationConsumed = max(.zero, record.progress.ledger.total - record.progress.iterationBase)
         }
     }
 }

@@ -13,7 +13,7 @@ struct LicenceAdmission {
 
     /// The verdict if the job's licences may become free too late; otherwise nil.
     func refusal(of job: JobRecord, runSeconds: Double) -> AdmissionSummary? {
-        let waits = (job.specification.resources.licences ?? []).map { (name: $0.name, seconds: longestWait(for: $0)) }
+        let waits = job.specification.resources.licences.map { (name: $0.name, seconds: longestWait(for: $0)) }
         guard let deadline = job.deadline, let wait = waits.max(by: { $0.seconds < $1.seconds }), wait.seconds > 0
         else { return nil }
         guard wait.seconds.isFinite else {

@@ -43,7 +43,7 @@ package struct MemoryPlan {
 
     /// The job's next step; nil while it waits.
     private func growth(of job: JobRecord) -> MemoryGrowth? {
-        guard let shortage = job.memoryShortage, shortage.nextLimit == nil, job.migration == nil,
+        guard let shortage = job.resources.memoryShortage, shortage.nextLimit == nil, job.migrations.current == nil,
             let maximum = job.specification.resources.maxMemory, let node = state.node(shortage.node)
         else { return nil }
         if let growth = growthInPlace(job, on: node.node, Self.limits(using: shortage.used, upTo: maximum)) {
@@ -64,13 +64,14 @@ package struct MemoryPlan {
         let reason =
             state.memoryQuotaAvailable(to: job) < limits.lowerBound
             ? "The memory quota of account '\(job.shareAccount)' is in use." : "Node \(node.node) has too little free."
-        let hasFailedToMigrate = job.failedMigrations.map { $0.last >= shortage.since } ?? false
+        let hasFailedToMigrate = job.migrations.failed.map { $0.last >= shortage.since } ?? false
         if !hasFailedToMigrate, let growth = migration(of: job, limits, among: views, because: reason) { return growth }
 
         // Cap the new limit, so that a requeued job does not wait for memory that services never release.
         let obtainable = nodes.reduce(limits.lowerBound) { max($0, memoryExcludingServices(for: job, on: $1)) }
         let isOverdue = now - shortage.since >= Self.restartDelay
-        let hasFailedToCheckpoint = job.failedCheckpoints != nil && job.lastCheckpointAttempt ?? now >= shortage.since
+        let hasFailedToCheckpoint =
+            job.checkpoints.failures != nil && job.checkpoints.lastAttempt ?? now >= shortage.since
         if canCheckpoint(job, on: node), !(isOverdue && hasFailedToCheckpoint) {
             return MemoryGrowth(
                 of: job,
@@ -121,7 +122,7 @@ package struct MemoryPlan {
     /// Whether a job is leaving the node, in which case the memory that it frees may be enough for the remaining jobs.
     private func isMemoryBeingFreed(on node: NodeID) -> Bool {
         state.jobs(in: .on(node)).contains {
-            $0.migration?.source == node || $0.node == node && $0.memoryShortage?.nextLimit != nil
+            $0.migrations.current?.source == node || $0.node == node && $0.resources.memoryShortage?.nextLimit != nil
         }
     }
 

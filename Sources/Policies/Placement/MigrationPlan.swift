@@ -32,7 +32,7 @@ package struct MigrationPlan: Sendable {
                 "it is \(job.state.rawValue), and only a running job can migrate; see `godwit job show \(name)`"
         }
         if job.role.isGang { return "its members migrate one at a time; name one, such as '\(name)[0]'" }
-        if let migration = job.migration {
+        if let migration = job.migrations.current {
             return "it is already migrating from \(migration.source) to \(migration.destination)"
         }
         if job.request != nil { return "another request is in progress; wait until it has finished" }
@@ -101,7 +101,7 @@ package struct MigrationPlan: Sendable {
         }
         let candidates = requested.isEmpty ? views : views.filter { $0.record.site.rawValue == requested }
         // Nodes that recently declined the job are tried last.
-        let declined = Set(job.failedMigrations?.nodes ?? [])
+        let declined = Set(job.migrations.failed?.nodes ?? [])
         let untriedNodes = candidates.filter { !declined.contains($0.record.node) }
         // Members of one gang share a node only if no other node can take them.
         let nodesWithoutMembers = job.gangID.map { gang in untriedNodes.filter { !$0.gangs.contains(gang) } } ?? []
@@ -148,7 +148,7 @@ package struct MigrationPlan: Sendable {
     }
 
     private static func migrationCount(of node: NodeID, in jobs: [JobRecord]) -> Int {
-        jobs.count { $0.migration?.source == node || $0.migration?.destination == node }
+        jobs.count { $0.migrations.current?.source == node || $0.migrations.current?.destination == node }
     }
 
     /// Returns the commands that abort overdue migrations and migrate jobs off draining nodes, oldest job first.
@@ -158,12 +158,12 @@ package struct MigrationPlan: Sendable {
         let draining = state.nodes.filter { $0.isDraining && $0.state == .active && !suspects.contains($0.node) }
         var jobs = Array(state.jobs(in: .migrating))
         for node in draining.map(\.node) {
-            jobs += state.jobs(in: .on(node)).filter { $0.node == node && $0.migration == nil }
+            jobs += state.jobs(in: .on(node)).filter { $0.node == node && $0.migrations.current == nil }
         }
         jobs.sort { $0.sortKey < $1.sortKey }
         var views: [NodeView]?
         var commands: [Command] = jobs.compactMap { job in
-            guard let migration = job.migration, !migration.isHandedOver,
+            guard let migration = job.migrations.current, !migration.isHandedOver,
                 now - migration.phaseSince > Migration.preparationTimeout
             else { return nil }
             return .migration(
@@ -203,7 +203,7 @@ package struct MigrationPlan: Sendable {
     ///
     /// That requires a destination, and fewer than two failed migrations.
     package func migratesLive(_ job: JobRecord, among nodes: [NodeView], now: Timestamp) -> Bool {
-        (job.failedMigrations?.count ?? 0) < 2 && choose(job, among: nodes, now: now).destination != nil
+        (job.migrations.failed?.count ?? 0) < 2 && choose(job, among: nodes, now: now).destination != nil
     }
 
     /// Describes a job's progress in its node's drain; `isBlocked` means that it cannot leave now.
@@ -212,7 +212,7 @@ package struct MigrationPlan: Sendable {
         among nodes: [NodeView],
         now: Timestamp
     ) -> (to: NodeID?, message: String, isBlocked: Bool) {
-        if let migration = job.migration {
+        if let migration = job.migrations.current {
             let progress =
                 switch migration.phase {
                 case .preparing: "node \(migration.destination) prepares for it"
@@ -235,7 +235,7 @@ package struct MigrationPlan: Sendable {
         }
         let choice = choose(job, among: nodes, now: now)
         guard choice.destination != nil else { return (nil, choice.reason, job.request == nil) }
-        if let failed = job.failedMigrations, failed.backoffEnd > now {
+        if let failed = job.migrations.failed, failed.backoffEnd > now {
             return (
                 nil, "the last attempt failed, the next is in \((failed.backoffEnd - now).text): \(failed.reason)",
                 false

@@ -64,7 +64,7 @@ package struct OverflowPlan: Sendable {
     // MARK: Which calls
 
     private static func whyNotInCluster(_ call: JobRecord) -> String {
-        if call.call?.abandonedPlaces != nil { return "that is its next place" }
+        if call.call?.abandonedPlaces.isEmpty == false { return "that is its next place" }
         return call.specification.files.call?.place == nil ? "`runOn` leaves out the cluster" : "its caller chose that"
     }
 

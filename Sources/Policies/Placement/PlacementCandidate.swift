@@ -73,7 +73,7 @@ package struct PlacementCandidate: Sendable {
             JobView(record, now: now),
             record.specification,
             memory: record.memoryLimit,
-            checkpoint: record.resumption.flatMap { record.checkpoint($0.generation) }.map {
+            checkpoint: record.checkpoints.resumption.flatMap { record.checkpoint($0.generation) }.map {
                 CheckpointLocation($0, lastNode: record.node)
             },
             address: record.address,
@@ -87,8 +87,10 @@ package struct PlacementCandidate: Sendable {
         if gpuCount > 0 {
             gpuRequest = record.gpuRequest
             // A migration that is only planned has no devices at its destination yet.
-            for node in record.occupiedNodes where node != record.migration?.destination || record.gpus(on: node) != nil
-            { heldGPUs[node] = record.gpuClaims(on: node) }
+            for node in record.occupiedNodes
+            where node != record.migrations.current?.destination || record.gpus(on: node) != nil {
+                heldGPUs[node] = record.gpuClaims(on: node)
+            }
         }
         if record.state == .queued, checkpoint == nil, specification.tracksFiles, specification.rollsBackRestarts,
             record.wasInterrupted
@@ -154,7 +156,7 @@ package struct PlacementCandidate: Sendable {
             !specification.isPortable && checkpoint == nil && !isRestricted && specification.network == nil
             && specification.constraints == JobSpecification.Constraints()
             && specification.scheduling.queue == nil && specification.resources.gpus == 0
-            && specification.container.addedCapabilities == nil && specification.container.disk == nil
+            && specification.container.addedCapabilities.isEmpty && specification.container.disk == nil
             && specification.requiredCPUs == nil && !specification.execution.needsLoginNode
             && !specification.isExclusive && !specification.needsHostAccess
             && specification.volumes.isEmpty

@@ -14,7 +14,8 @@ enum RescueNeeds {
             Array(state.jobs(in: .activeQueued)) + state.jobs(in: .waitingDeadline).prefix(searchLimit)
         let waiting = queued.filter { record in
             record.state == .queued && record.assignment == nil && record.plannedDeadline.map { $0 > now } == true
-                && record.notBefore.map { $0 <= now } ?? true && state.unavailableCheckpointNodes(for: record).isEmpty
+                && record.attempts.notBefore.map { $0 <= now } ?? true
+                && state.unavailableCheckpointNodes(for: record).isEmpty
         }.sorted { ($0.deadline ?? now, $0.id) < ($1.deadline ?? now, $1.id) }
         return waiting.prefix(waitingLimit).compactMap { record in
             let job = PlacementCandidate(record, now: now).withRunTimeAsDemand

@@ -174,7 +174,7 @@ package struct RescuePlan: Sendable {
                 (record, record.state.mayHaveContainer ? candidate.migratingFrom(origin) : candidate)
             )
             let isLeaving =
-                record.migration != nil || record.request?.isEviction == true || record.state == .stopping
+                record.migrations.current != nil || record.request?.isEviction == true || record.state == .stopping
                 || state.gang(of: record)?.request?.isEviction == true
             if isLeaving { hosts[index].hasLeavingJob = true }
         }
@@ -259,7 +259,7 @@ package struct RescuePlan: Sendable {
     ) -> (to: NodeID, pause: DowntimeForecast.Prediction)? {
         var views = context.hosts.map(\.view)
         let currentSite = views.remove(at: index).record.site
-        if let declined = record.failedMigrations?.nodes { views.removeAll { declined.contains($0.record.node) } }
+        if let declined = record.migrations.failed?.nodes { views.removeAll { declined.contains($0.record.node) } }
         let remoteNodes = Dictionary(grouping: views.filter { $0.record.site != currentSite }) {
             context.state.sites.linkLimit(between: currentSite, and: $0.record.site)
         }
@@ -451,7 +451,7 @@ package struct RescuePlan: Sendable {
     }
 
     private func mayPreempt(_ record: JobRecord, _ now: Timestamp) -> Bool {
-        hasRunLongEnough(record, now) && record.migration == nil && record.canEvictWithCheckpoint(at: now)
+        hasRunLongEnough(record, now) && record.migrations.current == nil && record.canEvictWithCheckpoint(at: now)
             && !record.specification.resources.hasUnsavableGPUs
     }
 
@@ -460,9 +460,9 @@ package struct RescuePlan: Sendable {
     }
 
     private func size(of record: JobRecord) -> ByteCount {
-        let moved = record.lastMove.flatMap { $0.isLazy ? nil : $0.bytes }
+        let moved = record.migrations.lastMeasured.flatMap { $0.isLazy ? nil : $0.bytes }
         let limit: ByteCount = (record.memoryLimit ?? assumedSize) + (record.assignment?.gpus?.memory ?? .zero)
-        return record.newestGoodCheckpoint?.raw ?? moved ?? limit
+        return record.checkpoints.newestGood?.raw ?? moved ?? limit
     }
 
     private mutating func loadForecast(from state: ClusterState) {

@@ -35,7 +35,7 @@ package enum ReservationPlan {
                 let jobs = jobs(conflictingWith: reservation, on: node, state, now: now)
                 // Begin early enough to copy the jobs' memory at 50 MiB/s, with 30 s to spare for a retry.
                 let bytes = jobs.reduce(0) {
-                    $0 + Double(($1.newestGoodCheckpoint?.raw ?? $1.memoryLimit ?? .gibibytes(1)).rawValue)
+                    $0 + Double(($1.checkpoints.newestGood?.raw ?? $1.memoryLimit ?? .gibibytes(1)).rawValue)
                 }
                 let secondsLeft = (reservation.start - now).inSeconds
                 guard secondsLeft <= 30 + bytes / Double(50 << 20) else { continue }
@@ -43,7 +43,7 @@ package enum ReservationPlan {
                     "Reservation '\(reservation.name)' needs its capacity on node \(node.node) from \(reservation.start.secondsText) on."
                 for job in jobs where handled.insert(job.id).inserted {
                     if job.state == .queued { commands.append(.job(.unassign(job: job.id, reason: cause, time: now))) }
-                    guard job.state == .running, job.request == nil, job.migration == nil,
+                    guard job.state == .running, job.request == nil, job.migrations.current == nil,
                         job.instance?.retirement == nil
                     else { continue }
                     var others = views ?? NodeView.all(of: state, suspects: suspects, now: now)
@@ -79,7 +79,7 @@ package enum ReservationPlan {
             view.record.node == job.node || !job.holdsCPU
                 || view.bestEffortVCPUs + min(job.specification.resources.cpus, view.record.vcpus) <= view.record.vcpus
         }
-        if job.failedMigrations == nil, job.mayMigrate(at: now),
+        if job.migrations.failed == nil, job.mayMigrate(at: now),
             let to = plan.choose(job, among: free, now: now).destination,
             !plan.isBusy(to, state), let target = views.firstIndex(where: { $0.record.node == to })
         {
@@ -94,7 +94,7 @@ package enum ReservationPlan {
     private static func eviction(of job: JobRecord, cause: String, isDue: Bool, now: Timestamp) -> Command? {
         guard job.state == .running, job.request == nil else { return nil }
         if job.canEvictWithCheckpoint(at: now), !job.specification.resources.hasUnsavableGPUs,
-            !isDue || job.failedCheckpoints ?? 0 == 0
+            !isDue || job.checkpoints.failures ?? 0 == 0
         {
             let reason = "\(cause) It is preempted with a checkpoint and resumes when capacity is free."
             return .migration(.preemptForReservation(job: job.id, checkpoints: true, reason: reason, time: now))

@@ -279,7 +279,7 @@ package enum UnschedulableReason: Sendable, Equatable {
         if !constraints.sites.isEmpty, !constraints.sites.contains(site) { return .site }
         if !constraints.roles.isEmpty, !constraints.roles.contains(role) { return .role }
         if !constraints.nodes.isEmpty, !constraints.nodes.contains(node) { return .name }
-        if constraints.excludedNodes?.contains(node) == true { return .excluded }
+        if constraints.excludedNodes.contains(node) { return .excluded }
         func firstMissing(of wanted: [Label]) -> UnschedulableReason? {
             for label in wanted {
                 let found = labels.first { $0.key == label.key }?.value
@@ -288,8 +288,8 @@ package enum UnschedulableReason: Sendable, Equatable {
             return nil
         }
         if let missing = firstMissing(of: constraints.labels) { return missing }
-        guard let alternatives = constraints.labelAlternatives else { return nil }
-        return alternatives.contains { firstMissing(of: $0) == nil } ? nil : .labelAlternatives
+        let alternatives = constraints.labelAlternatives
+        return alternatives.isEmpty || alternatives.contains { firstMissing(of: $0) == nil } ? nil : .labelAlternatives
     }
 
     /// The first static requirement of a job that a node fails, or nil.
@@ -334,7 +334,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     private static func networkBlocker(for job: PlacementCandidate, on node: NodeView) -> UnschedulableReason? {
         guard let wanted = job.specification.network else { return nil }
         // An isolated job needs a routed bridge, because traffic on a manually created bridge bypasses the firewall.
-        guard let network = node.record.network, network.isRouted == true || !job.specification.isIsolated else {
+        guard let network = node.record.network, network.isRouted || !job.specification.isIsolated else {
             return .bridge
         }
         if let address = job.address {

@@ -119,7 +119,7 @@ extension JobRecord {
     /// Why an instance is not ready.
     var notReadyReason: String {
         // A queued instance reports its wait reason, unless it is in backoff after a failure.
-        let cause = state == .queued && notBefore == nil ? message : instance?.lastFailure ?? message
+        let cause = state == .queued && attempts.notBefore == nil ? message : instance?.lastFailure ?? message
         return state == .running && instance?.lastFailure == nil ? "Its readiness check has not passed." : cause
     }
 }

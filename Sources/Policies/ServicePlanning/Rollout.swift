@@ -38,7 +38,9 @@ struct Rollout {
 
     /// The next commands, to be proposed in order; none if the service is as it should be.
     func steps() -> [ServiceCommand] {
-        if service.record.lock != nil, !service.isRemoving { return service.instances.compactMap(stepWhileLocked) }
+        if service.record.blockers.lock != nil, !service.isRemoving {
+            return service.instances.compactMap(stepWhileLocked)
+        }
         let matching = matchInstances()
         // These commands change the target version or the update's phase, which invalidates the matching. Such a
         // command is therefore the only step of its pass.
@@ -149,8 +151,10 @@ struct Rollout {
         guard let instance = job.instance, let since = instance.retirement?.since else { return nil }
         let command = ServiceCommand.stopInstance(job: job.id, time: now)
         // Only a running program can act on its stop signal.
-        let isFrozen = job.needsWakeToStop || job.specification.hasWritableStorage && job.migration != nil
-        if isFrozen, job.lock == nil, now - since < max(policy.progressTimeout, Self.wakeTimeout) { return nil }
+        let isFrozen = job.needsWakeToStop || job.specification.hasWritableStorage && job.migrations.current != nil
+        if isFrozen, job.blockers.lock == nil, now - since < max(policy.progressTimeout, Self.wakeTimeout) {
+            return nil
+        }
         let takesConnections = job.specification.service?.port != nil || state.stableAddress(of: service) != nil
         guard instance.wasReady, job.state.mayHaveContainer, takesConnections else { return command }
         if mustKeepMemory(job), job.state != .running || job.request != nil { return nil }
@@ -179,7 +183,7 @@ struct Rollout {
     private func wakeCommand(of job: JobRecord) -> ServiceCommand? {
         guard job.isDormant, let instance = job.instance else { return nil }
         let mayCancel =
-            job.isReplaceable && instance.cancelsSleep == nil
+            job.isReplaceable && !instance.cancelsSleep
             && (job.state == .running || job.state == .checkpointing)
         guard !instance.isStopping || mayCancel else { return nil }
         return job.isAsleep
@@ -236,7 +240,7 @@ struct Rollout {
         guard service.bounds != .everyNode, job.isReplaceable else { return false }
         if isOnUnresponsiveNode(job) { return policy.surge > 0 }
         if nodes.reservedInstances.contains(job.id) { return true }
-        guard job.state == .running, job.request == nil, job.migration == nil,
+        guard job.state == .running, job.request == nil, job.migrations.current == nil,
             job.node.flatMap(state.node)?.isDraining == true
         else { return false }
         return !MigrationPlan().migratesLive(job, among: nodes.migrationTargets, now: now)

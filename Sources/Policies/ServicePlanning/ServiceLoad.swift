@@ -82,7 +82,7 @@ package struct ServiceLoad: Sendable {
         let before = proxies[node]?.services
         proxies[node] = report.proxy.map { (now, $0) }
         var isUrgent = report.usage.values.contains { $0.connections == 0 }
-        for address in report.usedAddresses ?? [] {
+        for address in report.usedAddresses {
             let last = addressUses.updateValue(now, forKey: address)
             if last.map({ now - $0 >= Self.addressUseTime }) ?? true { isUrgent = true }
         }

@@ -36,7 +36,7 @@ package struct ServicePlanner: Sendable {
                 service.status.scaledTo = .range(minimum: 1, maximum: maximum)
             }
             let isLoadKnown = !hasRoutes || !nodes.hasUnresponsiveIngress
-            if !service.isRemoving, service.record.lock == nil,
+            if !service.isRemoving, service.record.blockers.lock == nil,
                 let command = scaler.command(for: service, at: address, load: load, isLoadKnown: isLoadKnown, now: now)
             {
                 commands.append(command)

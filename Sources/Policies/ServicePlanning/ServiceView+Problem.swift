@@ -7,7 +7,7 @@ extension ServiceView {
 
     /// Describes the problem if the service lacks ready instances or its update is paused, and otherwise returns nil.
     package func problem(now: Timestamp) -> Problem? {
-        guard !isRemoving, record.lock == nil else { return nil }
+        guard !isRemoving, record.blockers.lock == nil else { return nil }
         let name = record.specification.name
         let active = instances.filter { $0.instance?.retirement == nil && !$0.isAsleep }
         let ready = active.count(where: \.isServing)

@@ -30,7 +30,7 @@ extension ServiceView {
     /// The warnings to show the owner about a newly applied version.
     package func updateWarnings(in state: ClusterState, now: Timestamp) -> [String] {
         let job = record.specification
-        var warnings = job.unsharedVolumes.filter { $0.isExclusive == nil }.map { mount in
+        var warnings = job.unsharedVolumes.filter { !$0.isExclusive }.map { mount in
             let writers = bounds.allowsSeveral ? "several instances" : "other jobs and services"
             return "\(writers) can write volume '\(mount.name)' at the same time, which corrupts a database; if that "
                 + "is safe, give the volume `shared: true`"

@@ -33,7 +33,7 @@ package struct SpreadPlan: Sendable {
 
     private static func isUneven(_ service: ServiceView, over nodes: [NodeRecord]) -> Bool {
         guard service.instances.count > 1, service.status.update == nil, service.record.specification.spread != .pack,
-            service.instances.allSatisfy({ $0.isServing && $0.migration == nil })
+            service.instances.allSatisfy({ $0.isServing && $0.migrations.current == nil })
         else { return false }
         let counts = counts(of: service.instances.compactMap(\.node))
         let highestCount = counts.values.max() ?? 0
@@ -52,7 +52,7 @@ package struct SpreadPlan: Sendable {
         let onNode = counts(of: service.instances.compactMap(\.node))
         let onSite = counts(of: service.instances.compactMap { $0.node.flatMap(state.node)?.site })
         var skipped = suspects
-        for job in service.instances.reversed() where job.failedMigrations?.count ?? 0 < 2 {
+        for job in service.instances.reversed() where job.migrations.failed?.count ?? 0 < 2 {
             guard let source = job.node.flatMap(state.node), let count = onNode[source.node], count >= 2,
                 skipped.insert(source.node).inserted
             else { continue }

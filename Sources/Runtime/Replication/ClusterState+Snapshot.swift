@@ -11,6 +11,8 @@ extension ClusterState {
     /// Whether the state has so many jobs that its snapshot is written in parts.
     var isLarge: Bool { jobCount > Self.jobsPerPart }
 
+    fileprivate var hasJobBatches: Bool { version >= StateVersion.firstWithJobBatches }
+
     init(snapshot bytes: [UInt8]) throws {
         guard var parts = PackedParts(reading: bytes), let rest = try parts.next(ClusterState.self) else {
             self = bytes.isEmpty ? ClusterState() : try StateCoding.decode(ClusterState.self, from: bytes)
@@ -19,7 +21,12 @@ extension ClusterState {
         self = rest
         var jobParts: [PackedParts.Part] = []
         while let part = try parts.nextPart() { jobParts.append(part) }
-        try jobParts.decodeInParallel(batchSize: 1, with: { try $0.decode([JobRecord].self) }, then: { loadJobs($0) })
+        let hasJobBatches = hasJobBatches
+        try jobParts.decodeInParallel(batchSize: 1) { part in
+            try hasJobBatches ? part.decode(JobBatch.self).jobs : part.decode([JobRecord].self)
+        } then: {
+            loadJobs($0)
+        }
     }
 
     /// Decodes a snapshot off the caller's actor.
@@ -45,7 +52,7 @@ private actor SnapshotEncoder {
             let last = part.last
         {
             try Task.checkCancellation()
-            try parts.append(part)
+            if state.hasJobBatches { try parts.append(JobBatch(jobs: part)) } else { try parts.append(part) }
             sortKey = last.sortKey
         }
         return parts.bytes

@@ -2,8 +2,6 @@ import Storage
 
 /// A log entry with several commands, each of which is accepted or refused separately.
 ///
-/// Used since state format 10.
-///
 /// Layout: the byte 3, then each ``LoggedCommand`` prefixed with its length as two big-endian bytes.
 enum SharedEntry {
     private static let version: UInt8 = 3

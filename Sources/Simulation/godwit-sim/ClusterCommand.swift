@@ -38,6 +38,8 @@ struct ClusterCommand: ParsableCommand {
     var agents: Int?
     @Flag(help: "Submit workflows, and check that no task or scheduled run is lost, skipped or started twice.")
     var flows = false
+    @Flag(help: "Run a service, a function, a gang and the writers of a dataset, and check their results.")
+    var workloads = false
     @Flag(help: "Give workers views, and promote and demote them; use it with seven agents or more.")
     var views = false
 
@@ -50,6 +52,7 @@ struct ClusterCommand: ParsableCommand {
 
     func validate() throws {
         guard Self.range(seeds) != nil else { throw ValidationError("--seeds is a number or a range such as 0..999.") }
+        guard !flows || !workloads else { throw ValidationError("Choose either --flows or --workloads.") }
         guard agents.map({ (1...300).contains($0) }) ?? true else {
             throw ValidationError("--agents must be 1 to 300.")
         }
@@ -70,6 +73,7 @@ struct ClusterCommand: ParsableCommand {
         options.profile = profile
         options.agents = agents
         options.hasViews = views
+        options.hasWorkloads = workloads
         if flows {
             options.hasFlows = true
             options.jobs = 3
@@ -77,8 +81,8 @@ struct ClusterCommand: ParsableCommand {
         var total = ClusterStatistics()
         var failed: [UInt64] = []
         var events = 0
-        let secondRun =
-            twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents, flows: flows, views: views) : nil
+        let flags = [("--flows", flows), ("--workloads", workloads), ("--views", views)].filter(\.1).map(\.0)
+        let secondRun = twice ? try SecondRun(seeds: seeds, profile: profile, agents: agents, flags: flags) : nil
         for seed in range {
             let report = ClusterSimulation(seed: seed, options: options, origin: ContinuousClock().systemEpoch).run()
             events += report.events

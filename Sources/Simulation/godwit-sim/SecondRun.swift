@@ -8,10 +8,9 @@ final class SecondRun {
     private var unreadBytes: [UInt8] = []
 
     /// Starts this program again.
-    init(seeds: String, profile: ClusterProfile.Name, agents: Int?, flows: Bool, views: Bool) throws {
+    init(seeds: String, profile: ClusterProfile.Name, agents: Int?, flags: [String]) throws {
         var arguments = ["cluster", "--digests", "--seeds", seeds, "--profile", profile.rawValue]
-        if flows { arguments.append("--flows") }
-        if views { arguments.append("--views") }
+        arguments += flags
         if let agents { arguments += ["--agents", "\(agents)"] }
         let command = ProgramCommand("/proc/self/exe", arguments)
         output = try OwnedDescriptor.pipe().take { reading, writing in

@@ -6,7 +6,7 @@ extension AccessPolicy {
     private static let templateLimits = (count: 32, bytes: 16 << 10)
 
     /// The workspace templates, sorted by name.
-    package var workspaceTemplates: [WorkspaceTemplate] { templates ?? [] }
+    package var workspaceTemplates: [WorkspaceTemplate] { templates }
 
     /// Stores a template, and returns the message for the audit log.
     mutating func store(_ template: WorkspaceTemplate) throws(Refusal) -> String {
@@ -30,7 +30,7 @@ extension AccessPolicy {
         guard others.count < workspaceTemplates.count else {
             throw Refusal(.notFound, "There is no such template. `godwit workspace template list` shows them all.")
         }
-        templates = others.isEmpty ? nil : others
+        templates = others
         return "Workspace template '\(name)' is removed."
     }
 }

@@ -44,35 +44,31 @@ package struct ScriptRules: Sendable, Codable, Equatable {
 package struct AccessPolicy: Sendable, Codable, Equatable {
     /// The enforced settings in declaration order, except `privacy`, which release 0.4.0 could not decode.
     private var closedGates: [SecuritySetting] = []
-    /// Whether `privacy` is enforced; nil when it is not.
-    private var isPrivate: Bool?
+    /// Whether `privacy` is enforced.
+    @OmitEmpty private var isPrivate = false
     /// The allowed host paths, sorted by path and then by user.
     package private(set) var paths: [AllowedPath] = []
     /// The Unix user of each user name.
     package private(set) var accounts: [String: UnixUser] = [:]
     /// The nodes that may be Raft voters, sorted; empty if every node may.
     package private(set) var voters: [NodeID] = []
-    /// The stored allowlist for port forwarding; nil, and so not encoded, until an address is allowed.
-    private var addresses: [AllowedAddress]?
-    /// The storage for `routeClaims`; nil, and so not encoded, while there are none.
-    private var claims: [RouteClaim]?
+    @OmitEmpty private var addresses: [AllowedAddress] = []
+    @OmitEmpty private var claims: [RouteClaim] = []
     /// The storage for `recordRetention`; nil, and so not encoded, until it is set.
     private var retention: Duration?
-    /// The longer retention time that still applies after it was shortened; stored since state format 12.
+    /// The longer retention time that still applies after it was shortened.
     package private(set) var formerRetention: FormerRetention?
     /// The rules for batch scripts; nil until an administrator sets them.
     package private(set) var scripts: ScriptRules?
 
-    /// The image rules, sorted by scope; nil, and so not encoded, while there are none.
-    var images: [ImageRule]?
+    /// The image rules, sorted by scope.
+    @OmitEmpty var images: [ImageRule] = []
     /// The dataset with the advisories that images are scanned with; nil if they are not scanned.
-    ///
-    /// Stored since state format 11.
     package internal(set) var advisories: DatasetID?
-    /// The rules for user-owned nodes, sorted by user; nil, and so not encoded, while there are none.
-    var owners: [OwnerRule]?
-    /// The workspace templates, sorted by name; nil, and so not encoded, while there are none.
-    var templates: [WorkspaceTemplate]?
+    /// The rules for user-owned nodes, sorted by user.
+    @OmitEmpty var owners: [OwnerRule] = []
+    /// The workspace templates, sorted by name.
+    @OmitEmpty var templates: [WorkspaceTemplate] = []
     /// The storage for `requestRate`; nil until an administrator sets it.
     private var rate: Int?
 
@@ -86,23 +82,23 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
 
     /// Whether a security setting is enforced.
     package func isEnforced(_ setting: SecuritySetting) -> Bool {
-        setting == .privacy ? isPrivate == true : closedGates.contains(setting)
+        setting == .privacy ? isPrivate : closedGates.contains(setting)
     }
 
     /// The rate limit per user and agent while `privacy` is enforced, in requests per second.
     package var requestRate: Int { rate ?? 100 }
 
     /// Relaxes `privacy` because a node has joined that cannot enforce it.
-    package mutating func relaxPrivacy() { isPrivate = nil }
+    package mutating func relaxPrivacy() { isPrivate = false }
 
     /// The Unix user that a user is mapped to.
     package func unixUser(of user: UserID) -> UnixUser? { accounts[user.rawValue] }
 
     /// The addresses to which users may forward ports, oldest first.
-    package var allowedAddresses: [AllowedAddress] { addresses ?? [] }
+    package var allowedAddresses: [AllowedAddress] { addresses }
 
     /// The host names and ports that users may claim, the oldest first.
-    package var routeClaims: [RouteClaim] { claims ?? [] }
+    package var routeClaims: [RouteClaim] { claims }
 
     /// How long audit entries and usage records are kept.
     package var recordRetention: Duration { retention ?? .seconds(400 * 86400) }
@@ -130,7 +126,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
         policy.images = images
         policy.paths = paths.filter { $0.user.map(users.contains) ?? true }
         policy.accounts = accounts.filter { users.contains(UserID(rawValue: $0.key)) }
-        policy.owners = owners?.filter { $0.user.map(users.contains) ?? true }
+        policy.owners = owners.filter { $0.user.map(users.contains) ?? true }
         return policy
     }
 
@@ -147,7 +143,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             }
             let enforced = SecuritySetting.allCases.filter { settings.contains($0) ? closed : isEnforced($0) }
             closedGates = enforced.filter { $0 != .privacy }
-            isPrivate = enforced.contains(.privacy) || startsPrivate == true ? true : nil
+            isPrivate = enforced.contains(.privacy) || startsPrivate == true
         case .setOwnerRule(let rule, let isAllowed, let by, let time):
             audit.add(try set(rule, isAllowed: isAllowed), by: by.rawValue, at: time)
         case .setImageRule(let rule, let by, let time):
@@ -208,7 +204,7 @@ package struct AccessPolicy: Sendable, Codable, Equatable {
             guard others.count < routeClaims.count else {
                 throw Refusal(.notFound, "The list has no \(claim) for \(userName); `godwit access show` has the list.")
             }
-            claims = others.isEmpty ? nil : others
+            claims = others
             return "Services of \(userName) may no longer claim \(claim)."
         }
         guard others.count < Self.entryLimit else {

@@ -12,8 +12,6 @@ package struct ImageRule: Sendable, Codable, Hashable {
     /// The base URL of the OpenPGP signatures; nil uses the location in each node's `registries.d` configuration.
     package let signatures: String?
     /// The least severity that a scan must not have found; nil if the rule needs no scan.
-    ///
-    /// Stored since state format 11.
     package var refusedSeverity: ImageScan.Severity?
 
     /// Creates a rule without validating it; `AccessPolicy` validates it when it is added.
@@ -93,7 +91,7 @@ extension AccessPolicy {
     private static let imageRuleLimit = 64
 
     /// The trusted sources of images, sorted by scope; none means that every image is allowed.
-    package var imageRules: [ImageRule] { images ?? [] }
+    package var imageRules: [ImageRule] { images }
 
     /// The most specific rule that allows a job's image; nil when no rule is needed.
     ///
@@ -101,7 +99,7 @@ extension AccessPolicy {
     package func imageRule(for job: JobSpecification, isBuilt: Bool = false) throws(AccessDenial) -> ImageRule? {
         // A separate setting governs jobs on the host's root file system, and a function backed by a service has no
         // container.
-        guard let images, !job.runsOnNodeFiles, job.execution.hasImage, job.image.nodeProgramNames == nil else {
+        guard !images.isEmpty, !job.runsOnNodeFiles, job.execution.hasImage, job.image.nodeProgramNames == nil else {
             return nil
         }
         if let name = job.imageDataset?.name, let rule = rule(forImageIn: name, isBuilt: isBuilt) { return rule }
@@ -145,7 +143,7 @@ extension AccessPolicy {
                 "There is no image rule for '\(scope.prefix(200))'; `godwit access show` has the list."
             )
         }
-        images = others.isEmpty ? nil : others
+        images = others
         return "The image rule for \(scope) is removed\(others.isEmpty ? ", so every image is allowed" : "")."
     }
 }

@@ -24,7 +24,7 @@ package struct OwnerRule: Sendable, Codable, Equatable {
 
 extension AccessPolicy {
     /// The rules for owned nodes, sorted by user.
-    package var ownerRules: [OwnerRule] { owners ?? [] }
+    package var ownerRules: [OwnerRule] { owners }
 
     /// The rule that applies to a user; nil if the user may not add nodes.
     package func ownerRule(for user: UserID) -> OwnerRule? {
@@ -51,7 +51,7 @@ extension AccessPolicy {
             guard others.count < ownerRules.count else {
                 throw Refusal(.notFound, "There is no such rule; `godwit access show` has the list.")
             }
-            owners = others.isEmpty ? nil : others
+            owners = others
             return "The rule is removed by which \(rule.user.map { "user \($0)" } ?? "every user") may bring nodes."
         }
         let maximum = OwnerRule.totalNodeLimit

@@ -14,7 +14,7 @@ extension ClusterState {
             && sibling.specification.isIsolated == record.specification.isIsolated
             && sibling.specification.allowedSites == record.specification.allowedSites
         {
-            if let checkpoint = sibling.newestGoodCheckpoint { return (sibling.id, checkpoint) }
+            if let checkpoint = sibling.checkpoints.newestGood { return (sibling.id, checkpoint) }
         }
         return nil
     }

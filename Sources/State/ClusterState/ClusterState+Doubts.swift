@@ -13,7 +13,7 @@ extension ClusterState {
     }
 
     mutating func accept(_ command: DoubtCommand) throws(Refusal) -> Acceptance {
-        if case .acceptDoubts(let request) = command, job(request.job)?.doubts?.end == .succeeded,
+        if case .acceptDoubts(let request) = command, job(request.job)?.result.doubts?.end == .succeeded,
             let held = heldOutput(of: request.job), datasets[held]?.isUsable != true
         {
             throw Refusal(.conflict, "Its output, dataset \(held), is gone. Run it again with `godwit job restart`.")

@@ -20,14 +20,14 @@ extension ClusterState {
         var reported: ReportedProgress?
         if job.role.isRunnable {
             estimator.used = job.runSample(at: now)
-            reported = job.reportedProgress
+            reported = job.progress.reported
         } else if job.role.queuesChildren, estimator.siblings.isEmpty, estimator.earlierRuns.isEmpty {
             // Until a child has completed, use the furthest progress among a sample of the children.
             for child in jobs(in: .children(of: job.id)).prefix(16) {
-                guard let report = child.reportedProgress, report.fraction > reported?.fraction ?? 0 else { continue }
+                guard let report = child.progress.reported, report.fraction > reported?.fraction ?? 0 else { continue }
                 reported = report
-                estimator.used.parallelism = child.peakUsage?.threads
-                estimator.used.idleFraction = child.peakUsage?.idleness?.fraction
+                estimator.used.parallelism = child.resources.peakUsage?.threads
+                estimator.used.idleFraction = child.resources.peakUsage?.idleness?.fraction
             }
         }
         if let reported { estimator.setProgress(reported) }

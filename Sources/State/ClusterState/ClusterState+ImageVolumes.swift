@@ -20,7 +20,7 @@ extension ClusterState {
             return acceptance
         } catch {
             // A service from before this feature keeps running as it did.
-            guard service.status.needsImageVolumes == true else { return Acceptance() }
+            guard service.status.needsImageVolumes else { return Acceptance() }
             // The paths come last, because they are cut off for a job with restricted data.
             throw Refusal(
                 .conflict,
@@ -59,8 +59,8 @@ extension ClusterState {
             let ordinal = self.job(job.id)?.instance?.ordinal
         else { throw Refusal(.conflict, "Apply the service again.") }
         // A service that has always run on this node must not be sent to a storage that it may be unable to reach.
-        let mayMove = service.status.needsImageVolumes == true
-        for mount in template.instanceVolumes where mount.isOfImage == true {
+        let mayMove = service.status.needsImageVolumes
+        for mount in template.instanceVolumes where mount.isOfImage {
             let id = VolumeID(template.volumeName(mount, ofOrdinal: ordinal), of: job.submitter)
             if volumes[id] == nil { try createImageVolume(id, report, on: node, mayMove: mayMove) }
         }
@@ -81,7 +81,7 @@ extension ClusterState {
         mayMove: Bool
     ) throws(Refusal) {
         let open = volumes.storages.filter { $0.userLimit > .zero }
-        var candidates = open.filter { $0.isAutomatic != true && node.hasStorage(of: $0.nodes) }
+        var candidates = open.filter { !$0.isAutomatic && node.hasStorage(of: $0.nodes) }
         if node.owner == nil, node.machineRank == nil, machines[node.node] == nil, node.allocationEnd == nil {
             let own = VolumeStorage(of: node, stateFolder: report.localPath, userLimit: report.localLimit)
             candidates.append(volumes.storage(own.name) ?? own)

@@ -84,10 +84,10 @@ extension ClusterState {
             var mount = template
             mount.name = service.volumeName(template, ofOrdinal: ordinal)
             mount.perInstance = nil
-            mount.isExclusive = mount.isReadOnly ? nil : true
+            mount.isExclusive = !mount.isReadOnly
             let id = VolumeID(mount.name, of: user)
             // The volume for an image is created when the instance has a node, whose own disk may have to hold it.
-            if mount.isOfImage == true, volumes[id] == nil { continue }
+            if mount.isOfImage, volumes[id] == nil { continue }
             instance.volumes.append(mount)
             guard volumes[id] == nil else { continue }
             // Several containers may mount the volume, and only one need say how it is created.

@@ -51,7 +51,7 @@ extension ClusterState {
     package func knownRoles(at time: Timestamp) -> [UserID: UserRole] {
         var roles: [UserID: UserRole] = [:]
         var granted: [(time: Timestamp, user: UserID, role: UserRole)] = []
-        for key in users.keys(at: time) where key.isRenewable == true {
+        for key in users.keys(at: time) where key.isRenewable {
             granted.append((time: key.created, user: key.user, role: key.role))
         }
         for invitation in invitations.all {
@@ -115,7 +115,7 @@ extension ClusterState {
         switch command {
         case .createInvitation(let invitation):
             if case .ownedNodes = invitation.grant, let refusal = refusal(ofOwner: invitation.by) { throw refusal }
-            for name in invitation.origins ?? [] where name.hasPrefix("token/") {
+            for name in invitation.origins where name.hasPrefix("token/") {
                 let id = String(name.trimmingPrefix("token/"))
                 if users.effectiveKey(id) == nil { throw Refusal(.conflict, "Token \(id) has been revoked.") }
             }

@@ -9,9 +9,8 @@ extension ClusterState {
 
     /// The first of a waiting job's licences of which too few are free.
     package func missingLicence(for job: JobRecord) -> LicenceCount? {
-        guard let needs = job.specification.resources.licences, job.role.countsAsJob, !job.holdsLicences else {
-            return nil
-        }
+        let needs = job.specification.resources.licences
+        guard !needs.isEmpty, job.role.countsAsJob, !job.holdsLicences else { return nil }
         return needs.first { usedLicences($0.name) + $0.count > shares.licences.total(of: $0.name) }
     }
 

@@ -30,7 +30,7 @@ extension ClusterState {
         guard !isView, let measurement = volume.measurement, volume.state != .removing,
             let storage = volumes.storage(volume.storage)
         else { return false }
-        return measurement.isMissing == true || !isServed(storage)
+        return measurement.isMissing || !isServed(storage)
     }
 
     /// Whether a node has this storage, or autoscaling may start one that has it when a job needs it.

@@ -105,7 +105,7 @@ extension ClusterState {
             if let address = reported ?? record.numericAddress {
                 cluster.machines.append((IPPrefix(address), "the address of node \(record.node)"))
             }
-            if let bridge = record.network, bridge.isRouted != true {
+            if let bridge = record.network, !bridge.isRouted {
                 cluster.machines.append((IPPrefix(bridge.subnet), "the network.subnet of node \(record.node)"))
             }
         }
@@ -133,9 +133,9 @@ extension JobRecord {
     package var placedAddress: PlacedAddress? {
         guard let routedAddress, let node else { return nil }
         var placed = PlacedAddress(address: routedAddress, node: node, job: id, name: networkName)
-        placed.isMigratingIn = migration?.phase == .handedOver
+        placed.isMigratingIn = migrations.current?.phase == .handedOver
         placed.refusesConnections = specification.type.isOwnerOnly || isGPUServer
-        if isGPUServer { placed.soleClient = remoteGPU?.peerAddress }
+        if isGPUServer { placed.soleClient = resources.remoteGPU?.peerAddress }
         placed.owner = submitter
         placed.account = shareAccount
         placed.isIsolated = specification.isIsolated
@@ -143,11 +143,11 @@ extension JobRecord {
         return placed
     }
 
-    /// The ports of a service or instance that a route with a login leads to; nil if there are none.
-    var loginPorts: [Int]? {
-        guard let service = specification.service else { return nil }
+    /// The ports of a service or instance that a route with a login leads to.
+    var loginPorts: [Int] {
+        guard let service = specification.service else { return [] }
         let ports = service.routes.filter { $0.options.login != nil }.compactMap { $0.options.port ?? service.port }
-        return ports.isEmpty ? nil : Set(ports).sorted()
+        return Set(ports).sorted()
     }
 
     /// The job's name in DNS and in firewall rules.

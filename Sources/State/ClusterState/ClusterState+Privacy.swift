@@ -119,7 +119,7 @@ extension ClusterState {
             || nodes.contains {
                 $0.address.hasPrefix("\(address):") || $0.address.hasPrefix("[\(address)]:")
                     || network.attachment(of: $0.node)?.report.underlay == address
-                    || network.attachment(of: $0.node)?.report.publicAddresses?.contains(address) == true
+                    || network.attachment(of: $0.node)?.report.publicAddresses.contains(address) == true
             }
         guard isNodeAddress || (Self.localNetworks + clusterNetworks).contains(where: { $0.contains(address) }) else {
             return nil

@@ -32,10 +32,10 @@ extension ClusterState {
         let record = service.record
         let serving = service.instances.filter { $0.isServing && $0.state != .stopping }
         // If a migration has frozen the only instance, its node buffers the packets.
-        let running = serving.filter { ![.prepared, .handedOver].contains($0.migration?.phase) }
+        let running = serving.filter { ![.prepared, .handedOver].contains($0.migrations.current?.phase) }
         var stable = StableAddress(address, targets: (running.isEmpty ? serving : running).compactMap(\.target))
         stable.holdsConnections =
-            !service.isRemoving && record.lock == nil && service.bounds != .range(minimum: 0, maximum: 0)
+            !service.isRemoving && record.blockers.lock == nil && service.bounds != .range(minimum: 0, maximum: 0)
         stable.reportsUse = service.maySleep
         var owner = PlacedAddress(
             address: address,

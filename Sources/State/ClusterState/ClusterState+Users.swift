@@ -27,7 +27,7 @@ extension ClusterState {
             guard let key = users.revoke(id) else { return }
             revokeKeys(madeWith: .token(id: id), into: &acceptance)
             // A repeated acceptance of the invitation would register the same token again.
-            if key.isRenewable == true { invitations.revoke(redeemedBy: key.user) }
+            if key.isRenewable { invitations.revoke(redeemedBy: key.user) }
             let message = "Revoked \(key.kind) \(id) of user \(key.user)."
             auditLog.add(message, reason: Reason(.tokenChanged), by: user.rawValue, at: time)
         case .renewKey(let id, let time):
@@ -177,14 +177,14 @@ extension ClusterState {
         record.isDisabled = isDisabled
         if !isDisabled {
             record.revoked = nil
-            record.isRemoved = nil
+            record.isRemoved = false
         }
         users[name] = record
         return true
     }
 
     private func requireBelowUserLimit() throws(Refusal) {
-        guard users.records.values.count(where: { $0.isRemoved != true }) >= UserTable.userLimit else { return }
+        guard users.records.values.count(where: { !$0.isRemoved }) >= UserTable.userLimit else { return }
         throw Refusal(.exhausted, "The cluster has \(UserTable.userLimit) users. `godwit user remove` makes room.")
     }
 
@@ -317,12 +317,12 @@ extension ClusterState {
         let hasAccess = users.hasAccess(record)
         let schedules: [JobID]
         if hasAccess {
-            schedules = record.heldSchedules.filter { job($0)?.hold != nil }
+            schedules = record.heldSchedules.filter { job($0)?.blockers.hold != nil }
             record.heldSchedules = []
         } else {
             users.removeKeys { $0.user == name }
             let recurring = Array(jobs(in: .scheduled)) + jobs(in: .functions)
-            schedules = recurring.filter { $0.submitter == name && $0.hold == nil }.map(\.id)
+            schedules = recurring.filter { $0.submitter == name && $0.blockers.hold == nil }.map(\.id)
             record.heldSchedules += schedules
         }
         users[name] = record

@@ -58,7 +58,7 @@ extension ClusterState {
     private func requireNoExclusiveWriter(of id: VolumeID) throws(Refusal) {
         guard id.name != VolumeMount.home else { return }
         for job in jobs(mounting: [id])
-        where job.specification.volumes.contains(where: { $0.name == id.name && $0.isExclusive == true }) {
+        where job.specification.volumes.contains(where: { $0.name == id.name && $0.isExclusive }) {
             // An instance still writes while it stops.
             guard job.holdsVolumes || !isStopped(job) else { continue }
             let name = (job.parent.flatMap(self.job) ?? job).specification.name

@@ -9,7 +9,7 @@ extension ClusterState {
 
     /// Whether a job waits for the state folder of a node that is gone, as for a new home after the first node's loss.
     private func isAwaitedWithoutNode(_ storage: VolumeStorage) -> Bool {
-        guard storage.isAutomatic == true,
+        guard storage.isAutomatic,
             !nodes.contains(where: { $0.state != .left && $0.hasStorage(of: storage.nodes) })
         else { return false }
         return jobs(in: .live).contains { $0.specification.volumes.contains { $0.nodes == storage.nodes } }

@@ -9,13 +9,13 @@ extension ClusterState {
         for (index, mount) in job.volumes.enumerated() where !mount.isReadOnly {
             let id = VolumeID(mount.name, of: user)
             try requireUnclaimed(id, except: existing)
-            admitted.volumes[index].isExclusive = nil
+            admitted.volumes[index].isExclusive = false
             guard job.unsharedVolumes.contains(mount), !hasSeveralInstances(job, replacing: existing) else { continue }
             try requireNoOverlap(of: job, on: mount.name)
             if let other = longLivedWriter(of: id, except: existing) {
                 // Services created before state format 11 may keep sharing the volume.
                 let before = existing?.record.specification.unsharedVolumes.first { $0.name == mount.name }
-                if let before, before.isExclusive == nil { continue }
+                if let before, !before.isExclusive { continue }
                 throw .secondWriter(
                     of: mount.name,
                     "'\(other.specification.name)' writes it too. Mount it read-only in one of them"
@@ -44,7 +44,7 @@ extension ClusterState {
     private func requireUnclaimed(_ id: VolumeID, except ownService: ServiceView?) throws(Refusal) {
         guard id.name != VolumeMount.home else { return }
         for other in jobs(in: .services) where other.submitter == id.owner && other.id != ownService?.record.id {
-            let isClaimed = other.specification.volumes.contains { $0.name == id.name && $0.isExclusive == true }
+            let isClaimed = other.specification.volumes.contains { $0.name == id.name && $0.isExclusive }
             guard isClaimed || other.specification.hasInstanceVolume(named: id.name), !isStopped(other) else {
                 continue
             }

@@ -172,23 +172,16 @@ package struct ClusterState: Sendable, Equatable {
 extension ClusterState: Codable {
     private enum CodingKeys: String, CodingKey {
         case formatVersion, limits, lastDecision, jobs
-        // Stored since state format 2.
         case nodes, lastMember, trust, audit
-        // Stored since state format 4.
         case checkpointKeys
-        // Stored since state format 8.
         case access, sealing, sites
         case replayCache = "spentStamps"
-        // Stored since state format 9.
         case shares, usage, machines, network, secrets
         case networkPolicy = "perimeter"
-        // Stored since state format 10.
         case users, lastJobNumber, datasets, volumes
         case runNumbers, handledObjects, invitations
-        // Stored since state format 11.
         case addressLeases, freedAddresses
         case runHistory, remoteSpending
-        // Stored since state format 12.
         case trash
         // Present only after a recovery. An agent that is too old to know this key is then rejected by the other nodes.
         case recovery

@@ -40,8 +40,8 @@ extension ClusterState {
         }
         if job.state.isFinal { return .deleted }
         // A checkpoint that is being taken is on the disk before it is in the catalog.
-        if job.openCheckpoint?.generation == generation { return .wanted }
-        return mayBeMissed || generation > job.lastGeneration ? .unknown : .deleted
+        if job.checkpoints.open?.generation == generation { return .wanted }
+        return mayBeMissed || generation > job.checkpoints.lastGeneration ? .unknown : .deleted
     }
 }
 

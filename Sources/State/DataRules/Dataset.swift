@@ -46,7 +46,7 @@ package struct Dataset: Sendable, Codable, Equatable {
     }
 
     /// The version that a reference without a number resolves to.
-    package var newestUsable: DatasetVersion? { versions.last { $0.isUsable && $0.isIncomplete != true } }
+    package var newestUsable: DatasetVersion? { versions.last { $0.isUsable && !$0.isIncomplete } }
 
     /// The version with a number.
     package func version(_ number: Int) -> DatasetVersion? { index(of: number).map { versions[$0] } }

@@ -21,7 +21,7 @@ package struct DatasetSidecar: Sendable, Codable, Equatable {
         self.version.wantedHolders = []
         self.version.copySites = nil
         self.version.readers = []
-        self.version.isInTrash = nil
+        self.version.isInTrash = false
         inputManifests = version.inputs.map { table[$0]?.content.manifest ?? "" }
     }
 

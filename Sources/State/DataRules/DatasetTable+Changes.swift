@@ -146,7 +146,7 @@ extension DatasetTable {
             for (index, version) in dataset.versions.enumerated() where number == nil || number == version.id.number {
                 dataset.versions[index].removed = version.removed ?? time
                 if toTrash, version.isUsable { dataset.versions[index].isInTrash = true }
-                guard dataset.versions[index].isInTrash != true else { continue }
+                guard !dataset.versions[index].isInTrash else { continue }
                 dataset.versions[index].holders = []
                 dataset.versions[index].wantedHolders = []
             }

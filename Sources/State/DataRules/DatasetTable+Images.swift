@@ -10,7 +10,7 @@ extension DatasetTable {
     package mutating func markIncomplete(_ id: DatasetVersionID) { update(id) { $0.isIncomplete = true } }
 
     /// Lets a version be taken as the newest again.
-    package mutating func markComplete(_ id: DatasetVersionID) { update(id) { $0.isIncomplete = nil } }
+    package mutating func markComplete(_ id: DatasetVersionID) { update(id) { $0.isIncomplete = false } }
 
     /// Stores the result of a scan.
     ///

@@ -54,7 +54,7 @@ extension DatasetTable {
                 plan.forgottenNames.append(dataset.name)
             }
             let newest = dataset.newestUsable?.id
-            for version in dataset.versions where !needs.versions.contains(version.id) && version.isInTrash != true {
+            for version in dataset.versions where !needs.versions.contains(version.id) && !version.isInTrash {
                 if let removed = version.removed {
                     // A withdrawal of an ordinary dataset should list all that was made from it.
                     let isOld = time - removed >= Lifetime.record && version.inputs.allSatisfy(\.name.isPersonal)

@@ -34,9 +34,9 @@ extension DatasetTable {
                 dataset.withdrawnFiles = present.withdrawnFiles
             }
             dataset.removed = nil
-            for index in numbers.compactMap(dataset.index(of:)) where dataset.versions[index].isInTrash == true {
+            for index in numbers.compactMap(dataset.index(of:)) where dataset.versions[index].isInTrash {
                 dataset.versions[index].removed = nil
-                dataset.versions[index].isInTrash = nil
+                dataset.versions[index].isInTrash = false
             }
         }
     }
@@ -45,8 +45,8 @@ extension DatasetTable {
 extension DatasetVersion {
     /// Turns a version in the trash into one whose files are deleted.
     mutating func leaveTrash(at time: Timestamp) {
-        guard isInTrash == true else { return }
-        isInTrash = nil
+        guard isInTrash else { return }
+        isInTrash = false
         // Pruning counts from this time how long nodes have had to delete the files.
         removed = time
         holders = []

@@ -16,8 +16,7 @@ package struct DatasetTable: Sendable, Codable, Equatable {
     ///
     /// New ones begin above it, so that a number in a provenance record never means another version.
     var lastForgottenNumber: Int?
-    /// Nil if there are no ``unfinishedWithdrawals``; stored since state format 12.
-    var storedWithdrawals: [UnfinishedWithdrawal]?
+    @OmitEmpty var storedWithdrawals: [UnfinishedWithdrawal] = []
 
     package init() {}
 
@@ -197,7 +196,7 @@ extension Dataset {
 
     /// The version with a number or else the newest usable one, if it may be read.
     package func usableVersion(_ number: Int?) throws(Refusal) -> DatasetVersion {
-        let newest = newestUsable ?? versions.last { $0.removed == nil && $0.isIncomplete != true }
+        let newest = newestUsable ?? versions.last { $0.removed == nil && !$0.isIncomplete }
         guard let number = number ?? newest?.id.number else {
             let kind = versions.contains { $0.isUsable } ? "complete version" : "version"
             throw refusal(.notFound, .datasetUnavailable, "Dataset '\(name)' has no \(kind) yet.")
@@ -205,7 +204,7 @@ extension Dataset {
         let version = try existingVersion(number)
         if let message = version.withdrawalMessage { throw refusal(.conflict, .datasetWithdrawn, message) }
         guard version.removed == nil else {
-            let place = version.isInTrash == true ? " It is still in the trash; see `godwit trash list`." : ""
+            let place = version.isInTrash ? " It is still in the trash; see `godwit trash list`." : ""
             throw refusal(.notFound, .datasetUnavailable, "Dataset \(version.id) was removed.\(place)")
         }
         return version

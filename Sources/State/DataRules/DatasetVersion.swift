@@ -20,10 +20,10 @@ package struct DatasetContent: Sendable, Codable, Equatable {
     /// The number of files.
     package var fileCount: Int
     package var origin: Origin
-    /// True if the creator was not an administrator, and otherwise nil.
+    /// True if the creator was not an administrator.
     ///
     /// If true, the access rules for the creator's jobs also apply to reading the files from their origin.
-    package var isConfined: Bool?
+    @OmitEmpty package var isConfined = false
 
     package init(manifest: String, size: ByteCount, fileCount: Int, origin: Origin = .stored) {
         self.manifest = manifest
@@ -41,8 +41,8 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
         package var source: DatasetVersionID
         package var by: UserID
         package var time: Timestamp
-        /// True if the files of a derived version are deleted too, as they are since state format 12; otherwise nil.
-        package var deletesDerived: Bool?
+        /// True if the files of a derived version are deleted too.
+        @OmitEmpty package var deletesDerived = false
     }
 
     package let id: DatasetVersionID
@@ -64,8 +64,6 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     /// The nodes that are to become holders, sorted.
     package internal(set) var wantedHolders: [NodeID] = []
     /// The sites that should each have a holder, sorted; nil if there are none.
-    ///
-    /// Stored since state format 11.
     package internal(set) var copySites: [SiteID]?
     /// The users who have read it, sorted; they are told of a withdrawal.
     package internal(set) var readers: [UserID] = []
@@ -73,28 +71,22 @@ package struct DatasetVersion: Sendable, Codable, Equatable {
     package internal(set) var used: Timestamp?
     package internal(set) var withdrawal: Withdrawal?
     package internal(set) var removed: Timestamp?
-    /// True while it is removed but keeps its files, so that it can be restored; otherwise nil.
-    ///
-    /// Stored since state format 12.
-    package internal(set) var isInTrash: Bool?
+    /// True while it is removed but keeps its files, so that it can be restored.
+    @OmitEmpty package internal(set) var isInTrash = false
     /// Set if the files are an OCI layout with one image.
-    ///
-    /// Stored since state format 11.
     @BoxedOptional package internal(set) var image: ImageFacts?
-    /// True if its job had failed or lacked some output, so that it is read only by its number; otherwise nil.
-    ///
-    /// Stored since state format 12.
-    package internal(set) var isIncomplete: Bool?
+    /// True if its job had failed or lacked some output, so that it is read only by its number.
+    @OmitEmpty package internal(set) var isIncomplete = false
 
     /// Whether it was withdrawn itself, as opposed to being derived from a withdrawn version.
     package var isWithdrawn: Bool { withdrawal?.source == id }
     /// Whether jobs and users may read it.
     package var isUsable: Bool { withdrawal == nil && removed == nil }
     /// Whether it is usable, or would be after a restore from the trash.
-    package var isIntact: Bool { isUsable || isInTrash == true }
+    package var isIntact: Bool { isUsable || isInTrash }
     /// Whether nodes may keep this version's files.
     package var keepsFiles: Bool {
-        isInTrash == true || !isWithdrawn && withdrawal?.deletesDerived != true && removed == nil
+        isInTrash || !isWithdrawn && withdrawal?.deletesDerived != true && removed == nil
     }
     /// The sites that may store this version's files and manifest, sorted; nil if all may.
     package var sites: [SiteID]? { SiteRestriction.intersection(of: restrictions.map(\.sites)) }

@@ -21,7 +21,7 @@ package struct UnfinishedWithdrawal: Sendable, Codable, Equatable {
 
 extension DatasetTable {
     /// The withdrawals that nodes still have to report, oldest first.
-    package var unfinishedWithdrawals: [UnfinishedWithdrawal] { storedWithdrawals ?? [] }
+    package var unfinishedWithdrawals: [UnfinishedWithdrawal] { storedWithdrawals }
 
     /// Asks these nodes to delete their copies of what was withdrawn or made invalid at this time.
     package mutating func beginDeletion(ofWithdrawalAt time: Timestamp, on nodes: [NodeID]) {
@@ -50,6 +50,6 @@ extension DatasetTable {
             remaining[index].nodes.removeAll { isReported && $0 == node || !isMember($0) }
         }
         remaining.removeAll(where: \.nodes.isEmpty)
-        storedWithdrawals = remaining.isEmpty ? nil : remaining
+        storedWithdrawals = remaining
     }
 }

@@ -22,7 +22,8 @@ package struct ActiveTotals: Sendable, Equatable {
         if job.specification.hasOnlyLoopback { loopbackCount += times }
         guard job.state.mayHaveContainer, job.role.countsAsJob else { return }
         runningCount += times
-        guard job.allocation.rawValue > 0 else { return }
-        allocatedUnits += times * Int((min(job.allocation.rawValue, Self.vcpuLimit) * Self.unitsPerVCPU).rounded())
+        guard job.resources.allocation.rawValue > 0 else { return }
+        allocatedUnits +=
+            times * Int((min(job.resources.allocation.rawValue, Self.vcpuLimit) * Self.unitsPerVCPU).rounded())
     }
 }

@@ -12,7 +12,7 @@ package struct ExitDiagnosis: Sendable, Equatable {
             specification: record.specification,
             memoryLimit: record.memoryLimit,
             logFile: record.logFile,
-            hasSurvivedKill: record.oomKillReported != nil
+            hasSurvivedKill: record.result.oomKillReported != nil
         )
     }
 

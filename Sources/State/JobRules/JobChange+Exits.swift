@@ -15,12 +15,12 @@ extension JobChange {
         guard record.state.mayHaveContainer else {
             throw Refusal(.stale, "Job \(record.id) is \(record.state.rawValue); its exit is already recorded.")
         }
-        if let consumed { record.ledger.record(consumed) }
+        if let consumed { record.progress.ledger.record(consumed) }
         if has(.jobMeasurements) { record.addPeak(peak) }
-        if record.state == .checkpointing, record.openCheckpoint?.stops == true, record.role.hasOwnLifecycle {
+        if record.state == .checkpointing, record.checkpoints.open?.stops == true, record.role.hasOwnLifecycle {
             // The dump itself has ended the container. Whether the work is saved is known only when the images are
             // stored.
-            record.openCheckpoint?.exit = exit
+            record.checkpoints.open?.exit = exit
             return
         }
         handleContainerEnd(exit, vcpus: vcpus)
@@ -37,17 +37,17 @@ extension JobChange {
         if record.isGPUServer { return gpuServerEnded(exit, cause: cause) }
         if record.role == .member { return memberEnded(exit, cause: cause) }
         let ran = record.incarnationStarted.map { time - $0 }
-        let base = record.iterationBase
-        record.ledger.finishContainer()
-        let keptOutput = record.keptOutput.take()
+        let base = record.progress.iterationBase
+        record.progress.ledger.finishContainer()
+        let keptOutput = record.result.keptOutput.take()
         // If the job runs again, its next container stores the output anew, so the old warning no longer applies.
-        defer { if !record.state.isFinal { record.outputWarning = nil } }
+        defer { if !record.state.isFinal { record.result.outputWarning = nil } }
         defer {
             if !record.state.isFinal, record.call?.failureMessage != nil { record.flow?.call?.failureMessage = nil }
         }
         // If a doubt has ended a start, the exit that led to that start says more.
         if !record.isInDoubt || ran != nil || record.request == nil { record.lastExit = exit }
-        record.openCheckpoint = nil
+        record.checkpoints.open = nil
         if case .checkpoint = record.request { record.request = nil }
         // Drop a stale eviction request, which state formats before 7 left behind when a drain interrupted a restore.
         // If the request were current, the job would be in the state `stopping`.
@@ -87,7 +87,7 @@ extension JobChange {
                 // result.
                 finish(.outputNotStored(keptOutput))
             } else if record.succeeds(with: exit) {
-                handleSuccess(ran: ran ?? .zero, consumed: record.ledger.total - base, vcpus: vcpus)
+                handleSuccess(ran: ran ?? .zero, consumed: record.progress.ledger.total - base, vcpus: vcpus)
             } else if let event = timeLimitEvent(exit) {
                 finish(event)
             } else if ExitDiagnosis.isLoss(exit) {
@@ -101,35 +101,35 @@ extension JobChange {
 
     private mutating func handleSuccess(ran: Duration, consumed: Duration, vcpus: VCPUCount?) {
         let total = record.totalIterations
-        record.crashLoopCount = 0
+        record.attempts.crashLoopCount = 0
         guard record.specification.kind == .iterative else {
             // The duration counts from the first start, since a restored job began before its last container did.
             let totalDuration = record.firstStarted.map { time - $0 } ?? ran
             return finish(.completed(record, after: totalDuration))
         }
-        record.completedIterations += 1
+        record.progress.completedIterations += 1
         let seconds = ran.inSeconds
-        record.measuredIterations.append(
+        record.progress.measuredIterations.append(
             IterationMeasurement(
-                index: record.completedIterations,
+                index: record.progress.completedIterations,
                 duration: ran,
                 consumed: consumed,
                 vcpus: vcpus ?? VCPUCount(seconds > 0 ? consumed.inSeconds / seconds : 0)
             )
         )
-        record.measuredIterations.removeFirst(
-            max(0, record.measuredIterations.count - JobRecord.measuredIterationLimit)
+        record.progress.measuredIterations.removeFirst(
+            max(0, record.progress.measuredIterations.count - JobRecord.measuredIterationLimit)
         )
         emit(.iterationCompleted(record, in: ran, consumed: consumed))
-        guard record.completedIterations < total else {
+        guard record.progress.completedIterations < total else {
             return finish(.completed(record, after: ran))
         }
         // The checkpoints belong to the finished iteration, and must never be restored.
         retireAllCheckpoints()
-        record.resumption = nil
+        record.checkpoints.resumption = nil
         if nodes.isDraining(record.node), let node = record.node {
             // Between two iterations a job can change its node and loses nothing.
-            let next = "Iteration \(record.completedIterations + 1) of \(total)"
+            let next = "Iteration \(record.progress.completedIterations + 1) of \(total)"
             return requeue("\(next) waits for another node, because \(node) is being drained.")
         }
         beginNextIncarnation()
@@ -148,17 +148,19 @@ extension JobChange {
             return retryFailedStart(diagnosis.message)
         }
         let retries = record.specification.retries
-        if case .exited(let code) = exit, retries.finalExitCodes?.contains(Int(code)) == true {
+        if case .exited(let code) = exit, retries.finalExitCodes.contains(Int(code)) {
             return finish(.finalExit(diagnosis.message))
         }
-        guard record.retriesUsed < retries.limit else {
+        guard record.attempts.retriesUsed < retries.limit else {
             return finish(.retriesExhausted(retries.limit, after: diagnosis.message))
         }
-        record.retriesUsed += 1
-        let delay = Backoff(first: retries.backoff, maximum: retries.maximumBackoff).delay(attempt: record.retriesUsed)
+        record.attempts.retriesUsed += 1
+        let delay = Backoff(first: retries.backoff, maximum: retries.maximumBackoff).delay(
+            attempt: record.attempts.retriesUsed
+        )
         if retryFromCheckpoint(after: diagnosis.message, ran: ran, in: delay) { return }
-        fallBack(to: record.iterationBase)
-        record.resumption = nil
+        fallBack(to: record.progress.iterationBase)
+        record.checkpoints.resumption = nil
         retireAllCheckpoints()
         requeue(.retried(record, after: diagnosis.message, in: delay), notBefore: time + delay)
     }
@@ -167,40 +169,42 @@ extension JobChange {
     private mutating func recover(_ exit: ContainerExit, ran: Duration?, cause: String?) {
         trigger = trigger ?? exit.reason(on: record.node)
         let diagnosis = cause ?? ExitDiagnosis(exit, of: record).message
-        if let shortage = record.memoryShortage, shortage.nextLimit == nil, let why = whyUnobtainable(shortage.used) {
+        if let shortage = record.resources.memoryShortage, shortage.nextLimit == nil,
+            let why = whyUnobtainable(shortage.used)
+        {
             return retry(exit, ran: ran, because: "\(diagnosis) \(why)")
         }
         let began = ran.map { time - $0 }
-        record.crashLoopCount =
-            (ran ?? .zero) < JobRecord.crashLoopWindow && exit != .shutdown ? record.crashLoopCount + 1 : 0
+        record.attempts.crashLoopCount =
+            (ran ?? .zero) < JobRecord.crashLoopWindow && exit != .shutdown ? record.attempts.crashLoopCount + 1 : 0
         let rule = record.specification.checkpoint.recovery
         let entry = rule == .restore ? newestRestorable(before: nil) : nil
         let checkpointOnLostNode = rule == .restore && retriesBlockedRestores ? self.checkpointOnLostNode : nil
         // Cap the count of losses, so that the job backs off but never fails, in two cases: its node fenced it, which
         // is not the job's fault, or it has a checkpoint, which failing the job would delete.
         if exit == .fenced || retriesBlockedRestores && (entry ?? checkpointOnLostNode) != nil {
-            record.crashLoopCount = min(record.crashLoopCount, JobRecord.crashLoopLimit)
+            record.attempts.crashLoopCount = min(record.attempts.crashLoopCount, JobRecord.crashLoopLimit)
         }
         guard rule != .fail else {
             return finish(.notRecovered(after: diagnosis))
         }
-        guard record.crashLoopCount <= JobRecord.crashLoopLimit else {
-            return finish(.lostTooOften(record.crashLoopCount, after: diagnosis))
+        guard record.attempts.crashLoopCount <= JobRecord.crashLoopLimit else {
+            return finish(.lostTooOften(record.attempts.crashLoopCount, after: diagnosis))
         }
         // The first loss restarts the job at once. Repeated losses back off exponentially.
         let delay =
-            record.crashLoopCount < 2
+            record.attempts.crashLoopCount < 2
             ? Duration.zero
-            : Backoff(first: .seconds(1), maximum: .seconds(300)).delay(attempt: record.crashLoopCount - 1)
+            : Backoff(first: .seconds(1), maximum: .seconds(300)).delay(attempt: record.attempts.crashLoopCount - 1)
         let notBefore = delay > .zero ? time + delay : nil
         if let entry {
             requeueToRestore(from: entry, because: diagnosis, notBefore: notBefore, ranSince: began)
         } else if let checkpointOnLostNode {
             waitForNode(with: checkpointOnLostNode, because: diagnosis, notBefore: notBefore, ranSince: began)
         } else {
-            let lost = lostWork(since: record.iterationBase, from: began, isAlwaysReported: true)
-            fallBack(to: record.iterationBase)
-            record.resumption = nil
+            let lost = lostWork(since: record.progress.iterationBase, from: began, isAlwaysReported: true)
+            fallBack(to: record.progress.iterationBase)
+            record.checkpoints.resumption = nil
             requeue(
                 .restarts(record, unreachable: unreachableCheckpoint, because: diagnosis, lost),
                 notBefore: notBefore
@@ -219,7 +223,7 @@ extension JobChange {
     ) {
         let lost = lostWork(since: entry.consumed, from: ranSince.map { max($0, entry.taken) })
         fallBack(to: entry)
-        record.resumption = Resumption(generation: entry.generation, origin: .recovery)
+        record.checkpoints.resumption = Resumption(generation: entry.generation, origin: .recovery)
         let holders = nodes.all.isEmpty || !record.role.ownsCheckpointFiles ? nil : nodes.liveHolders(of: entry)
         requeue(.resumes(from: entry, on: holders, because: why, lost), notBefore: notBefore)
     }
@@ -230,7 +234,7 @@ extension JobChange {
     /// no node table, messages mention the loss only if `isAlwaysReported` is set.
     func lostWork(since consumed: Duration, from: Timestamp? = nil, isAlwaysReported: Bool = false) -> LostWork {
         LostWork(
-            cpuTime: max(.zero, record.ledger.total - consumed),
+            cpuTime: max(.zero, record.progress.ledger.total - consumed),
             runTime: from.map { time - $0 },
             isReported: isAlwaysReported || !nodes.all.isEmpty
         )

@@ -31,7 +31,7 @@ extension JobChange {
         // Mark the member as stopped rather than failed, so that its gang is placed again.
         let end = record.member?.end ?? MemberEnd(exit: .lost, time: time, wasStopped: true)
         record.flow?.member?.end = end
-        record.notBefore = time + Self.declineDelay
+        record.attempts.notBefore = time + Self.declineDelay
         enter(.suspended, event)
     }
 
@@ -40,11 +40,11 @@ extension JobChange {
     /// The job is suspended and keeps its checkpoints. A run of a schedule fails instead, because a suspended run would
     /// block the later runs.
     mutating func abandonRestore(after retryState: RestoreRetry) -> Bool {
-        guard has(.restoreAttemptLimit), record.resumption != nil, !record.role.isReplacedByParent,
+        guard has(.restoreAttemptLimit), record.checkpoints.resumption != nil, !record.role.isReplacedByParent,
             retryState.tries.isMultiple(of: Self.restoreAttemptLimit)
         else { return false }
         let why = "Its restore has failed \(retryState.tries) times: \(Self.clause(retryState.reason))."
-        record.resumption = nil
+        record.checkpoints.resumption = nil
         record.incarnationStarted = nil
         if (record.flow?.variables ?? []).contains(where: { $0.name == "GODWIT_TURN" }) {
             finish(.reported(.failed, why))
@@ -59,7 +59,7 @@ extension JobChange {
     /// The cause may be temporary, such as a mount that is absent after a reboot.
     mutating func retryFailedStart(_ reason: String) {
         // Only the backoff delays count towards the timeout, not the time in which the job was held or had no node.
-        let tries = record.restoreRetry?.tries ?? 0
+        let tries = record.checkpoints.restoreRetry?.tries ?? 0
         let waited = (0..<tries).reduce(Duration.zero) { $0 + RestoreRetry(reason: "", tries: $1 + 1).backoff }
         let limit = record.startTimeout
         if has(.startTimeouts), waited >= limit {
@@ -79,7 +79,7 @@ extension JobRecord {
     ///
     /// The timeout is longer if failing the job would lose completed iterations.
     fileprivate var startTimeout: Duration {
-        let maximum = Duration.seconds(completedIterations > 0 ? 86400 : 600)
+        let maximum = Duration.seconds(progress.completedIterations > 0 ? 86400 : 600)
         return min(maximum, specification.scheduling.timeLimit ?? maximum)
     }
 }

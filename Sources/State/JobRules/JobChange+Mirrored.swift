@@ -17,7 +17,7 @@ package struct MirrorStatus: Sendable, Codable, Equatable {
     /// The cores of its allocation; 0 while it has none.
     package var cpus = 0
     /// Set while the node that monitors the batch job is lost, which makes that node report again when it returns.
-    var isOutdated: Bool?
+    @OmitEmpty var isOutdated = false
 
     package init(id: String, state: String) {
         self.id = id

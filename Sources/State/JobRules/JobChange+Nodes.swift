@@ -9,7 +9,7 @@ extension JobChange {
             throw refuse("only a queued job is assigned to a node", "There is nothing to do.")
         }
         try requireUngated()
-        guard record.remoteGPU == nil else {
+        guard record.resources.remoteGPU == nil else {
             throw refuse("a job and its GPU server are assigned together", "Wait for the scheduler to place it.")
         }
         guard !record.specification.type.isCoscheduled else {
@@ -30,7 +30,7 @@ extension JobChange {
                 target.state == .active ? (target.isDraining ? "draining" : "cordoned") : target.state.rawValue
             throw refuse("node \(node) is \(nodeStatus) and takes no new jobs", "Choose another node.")
         }
-        if let resumption = record.resumption, let entry = record.checkpoint(resumption.generation),
+        if let resumption = record.checkpoints.resumption, let entry = record.checkpoint(resumption.generation),
             !nodes.canRestore(entry, on: node)
         {
             throw refuse(
@@ -72,11 +72,13 @@ extension JobChange {
 
     /// Whether the job has a container, an assignment, a migration or a checkpoint on a node.
     func depends(on node: NodeID) -> Bool {
-        if let migration = record.migration, migration.source == node || migration.destination == node { return true }
+        if let migration = record.migrations.current, migration.source == node || migration.destination == node {
+            return true
+        }
         if record.state.mayHaveContainer { return record.node == node }
         if record.assignedNode == node { return true }
         guard !record.state.isFinal else { return false }
-        return record.catalog.contains { $0.holders.contains(node) && $0.state == .complete }
+        return record.checkpoints.catalog.contains { $0.holders.contains(node) && $0.state == .complete }
     }
 
     /// Recovers the job after a node was lost or has left; `cause` is the message for its history.
@@ -99,7 +101,7 @@ extension JobChange {
         else {
             return
         }
-        if record.state == .queued, let resumption = record.resumption {
+        if record.state == .queued, let resumption = record.checkpoints.resumption {
             let why = cause + " Checkpoint \(entry.generation) is there."
             // The checkpoint is only unreachable, so it is not added to the failed restores.
             if retriesBlockedRestores, resumption.origin == .recovery, let other = newestRestorable(before: nil) {
@@ -122,7 +124,8 @@ extension JobChange {
 
     /// Lets a job that waits for a checkpoint on a lost node use a checkpoint on the node that has returned.
     mutating func nodeReturned(_ node: NodeID) {
-        guard retriesBlockedRestores, record.resumption?.origin == .recovery, let entry = newestRestorable(before: nil)
+        guard retriesBlockedRestores, record.checkpoints.resumption?.origin == .recovery,
+            let entry = newestRestorable(before: nil)
         else {
             return
         }
@@ -131,23 +134,24 @@ extension JobChange {
 
     /// The checkpoint that a queued job will restore, or that a suspended job would resume from.
     private var checkpointToRestore: CatalogEntry? {
-        if record.state == .queued { return record.resumption.flatMap { record.checkpoint($0.generation) } }
-        return record.state == .suspended ? record.newestGoodCheckpoint : nil
+        if record.state == .queued { return record.checkpoints.resumption.flatMap { record.checkpoint($0.generation) } }
+        return record.state == .suspended ? record.checkpoints.newestGood : nil
     }
 
     /// The newest usable checkpoint that no live node has.
     var unreachableCheckpoint: CatalogEntry? {
-        record.catalog.last {
-            $0.state == .complete && !nodes.hasLiveCopy($0) && $0.completedIterations == record.completedIterations
+        record.checkpoints.catalog.last {
+            $0.state == .complete && !nodes.hasLiveCopy($0)
+                && $0.completedIterations == record.progress.completedIterations
         }
     }
 
     /// The newest checkpoint that can be restored once a lost node returns, and has not failed to restore.
     var checkpointOnLostNode: CatalogEntry? {
-        record.catalog.last {
+        record.checkpoints.catalog.last {
             $0.state == .complete && !nodes.hasLiveCopy($0) && hasCopyOnLostNode($0)
-                && !record.failedRestores.contains($0.generation)
-                && $0.completedIterations == record.completedIterations
+                && !record.checkpoints.failedRestores.contains($0.generation)
+                && $0.completedIterations == record.progress.completedIterations
         }
     }
 
@@ -168,8 +172,9 @@ extension JobChange {
         if record.isReplaceable { return startCold(because: why) }
         let lost = lostWork(since: entry.consumed, from: ranSince.map { max($0, entry.taken) })
         fallBack(to: entry)
-        let origin = record.resumption?.generation == entry.generation ? record.resumption?.origin : nil
-        record.resumption = Resumption(generation: entry.generation, origin: origin ?? .recovery)
+        let origin =
+            record.checkpoints.resumption?.generation == entry.generation ? record.checkpoints.resumption?.origin : nil
+        record.checkpoints.resumption = Resumption(generation: entry.generation, origin: origin ?? .recovery)
         requeue(.awaitsCheckpointNode(record, of: entry, because: why, lost), notBefore: notBefore)
     }
 
@@ -177,9 +182,10 @@ extension JobChange {
     func needsFiles(of node: NodeID) -> Bool {
         guard !record.isReplaceable else { return false }
         guard
-            record.state == .suspended || record.keepsCheckpoint || record.state == .queued && record.resumption != nil
+            record.state == .suspended || record.keepsCheckpoint
+                || record.state == .queued && record.checkpoints.resumption != nil
         else { return false }
-        let usable = record.goodCheckpoints.filter { $0.completedIterations == record.completedIterations }
+        let usable = record.checkpoints.good.filter { $0.completedIterations == record.progress.completedIterations }
         return usable.contains { $0.holders.contains(node) }
             && !usable.contains { entry in nodes.liveHolders(of: entry).contains { $0 != node } }
     }
@@ -199,8 +205,8 @@ extension JobChange {
         case .queued, .migrating, .suspended, .stopping, .completed, .failed, .cancelled: return false
         }
         record.request = .move(grace: min(record.specification.stopGrace, graceLimit), requested: time, by: user)
-        let open = record.openCheckpoint
-        record.openCheckpoint = nil
+        let open = record.checkpoints.open
+        record.checkpoints.open = nil
         enter(.stopping, "Is being stopped, to restart on another node: \(user) drains this one.")
         if let exit = open?.exit { handleContainerEnd(exit) }
         return true
@@ -219,7 +225,7 @@ extension JobChange {
 
     /// Requests a final checkpoint of a job whose capacity another job needs; it resumes when capacity is free.
     mutating func preempt(for other: JobID, because reason: String) throws(Refusal) {
-        guard other != record.id, record.canEvictWithCheckpoint(at: time), record.migration == nil else {
+        guard other != record.id, record.canEvictWithCheckpoint(at: time), record.migrations.current == nil else {
             throw refuse("it cannot be preempted with a checkpoint now", "Wait.")
         }
         record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: other)
@@ -231,7 +237,7 @@ extension JobChange {
         if drainInstance() { return emit(.reported(.preempted, reason)) }
         if checkpoints, record.canEvictWithCheckpoint(at: time) {
             record.request = .checkpoint(stops: true, requested: time, moves: true, yieldsTo: record.id)
-        } else if !checkpoints, record.state == .running, record.request == nil, record.migration == nil,
+        } else if !checkpoints, record.state == .running, record.request == nil, record.migrations.current == nil,
             // The grace period is short, because the reservation is guaranteed the capacity.
             requestEviction(graceLimit: ContainerSetup.defaultGracePeriod, by: UserID(rawValue: "A reservation"))
         {
@@ -244,7 +250,7 @@ extension JobChange {
 
     /// Cancels the job's eviction, unless its final checkpoint has begun or a migration has handed it to another node.
     mutating func cancelEviction() {
-        if let migration = record.migration, migration.by == nil, !migration.isHandedOver {
+        if let migration = record.migrations.current, migration.by == nil, !migration.isHandedOver {
             abandonMigration(because: "node \(migration.source) is not being drained any more")
         }
         guard record.state == .running, record.request?.isEviction == true else { return }
@@ -252,11 +258,11 @@ extension JobChange {
     }
 
     mutating func requeueAfterEviction(by user: UserID, cause: String?) {
-        record.crashLoopCount = 0
+        record.attempts.crashLoopCount = 0
         let place = record.node.map { " on node \($0)" } ?? ""
         let why = cause ?? "\(user) stopped it\(place)."
         // The restore that a user requested has not happened yet, so the request still applies.
-        if retriesBlockedRestores, let resumption = record.resumption, resumption.origin != .recovery,
+        if retriesBlockedRestores, let resumption = record.checkpoints.resumption, resumption.origin != .recovery,
             record.checkpoint(resumption.generation)?.state == .complete
         {
             return requeue("\(why) It waits to resume from checkpoint \(resumption.generation) elsewhere.")
@@ -267,9 +273,9 @@ extension JobChange {
         {
             return requeueToRestore(from: entry, because: why)
         }
-        let lost = lostWork(since: record.iterationBase)
-        fallBack(to: record.iterationBase)
-        record.resumption = nil
+        let lost = lostWork(since: record.progress.iterationBase)
+        fallBack(to: record.progress.iterationBase)
+        record.checkpoints.resumption = nil
         requeue(.restartsElsewhere(because: why, lost))
     }
 }

@@ -39,14 +39,15 @@ extension JobChange {
         guard record.state == .suspended else {
             return "Wait until it runs; `godwit job show \(name)` shows its state."
         }
-        return record.goodCheckpoints.isEmpty
+        return record.checkpoints.good.isEmpty
             ? "Restart it with `godwit job restore \(name) --from-beginning`."
             : "Continue it with `godwit job restore \(name)`."
     }
 
     mutating func requestRestore(_ generation: CheckpointGeneration?, by user: UserID) throws(Refusal) {
         try record.requireRunnable()
-        let isWaitingWorkspace = record.specification.isWorkspace && record.state == .queued && record.resumption != nil
+        let isWaitingWorkspace =
+            record.specification.isWorkspace && record.state == .queued && record.checkpoints.resumption != nil
         if !isWaitingWorkspace { try record.requireNotService("restored") }
         try record.requireNotGangMember("restored")
         try record.requireNotMirrored("restored")
@@ -58,10 +59,10 @@ extension JobChange {
         switch record.state {
         case .suspended, .queued:
             // An explicit request also retries the generations that have failed before.
-            if retriesBlockedRestores { record.failedRestores = [] }
+            if retriesBlockedRestores { record.checkpoints.failedRestores = [] }
             // If the job is in automatic recovery, it keeps that origin, so recovery continues if this attempt fails.
             let isRecovering =
-                retriesBlockedRestores && record.state == .queued && record.resumption?.origin == .recovery
+                retriesBlockedRestores && record.state == .queued && record.checkpoints.resumption?.origin == .recovery
             resume(from: generation, origin: generation != nil ? .named : isRecovering ? .recovery : .newest)
         case .running:
             guard record.request == nil else {
@@ -72,7 +73,7 @@ extension JobChange {
             let what = generation == .beginning ? "restart" : "resume from \(checkpointText)"
             enter(.stopping, "Is being stopped, to \(what) as \(user) asked.")
         case .restoring
-        where retriesBlockedRestores && (generation == nil || generation == record.resumption?.generation):
+        where retriesBlockedRestores && (generation == nil || generation == record.checkpoints.resumption?.generation):
             // The requested restore is already in progress.
             break
         case .starting, .restoring, .checkpointing, .migrating, .stopping, .completed, .failed, .cancelled:
@@ -82,11 +83,11 @@ extension JobChange {
 
     /// Keeps the work that a restart from the beginning gives up.
     private mutating func trashNewestCheckpoint() {
-        if let index = record.catalog.lastIndex(where: { $0.state == .complete }) { trash(index) }
+        if let index = record.checkpoints.catalog.lastIndex(where: { $0.state == .complete }) { trash(index) }
     }
 
     private func requireRestorable(_ generation: CheckpointGeneration?) throws(Refusal) {
-        let completeList = record.goodCheckpoints.map { "\($0.generation)" }.joined(separator: ", ")
+        let completeList = record.checkpoints.good.map { "\($0.generation)" }.joined(separator: ", ")
         guard !completeList.isEmpty else {
             throw refuse(
                 "it has no complete checkpoint",
@@ -95,7 +96,7 @@ extension JobChange {
                     : "Restart it with \(record.restoreCommand("--from-beginning"))."
             )
         }
-        guard let generation, !record.goodCheckpoints.contains(where: { $0.generation == generation }) else {
+        guard let generation, !record.checkpoints.good.contains(where: { $0.generation == generation }) else {
             return try requireReachable(generation)
         }
         if let entry = record.checkpoint(generation), entry.state == .damaged {
@@ -113,7 +114,7 @@ extension JobChange {
 
     /// Refuses the restore unless a live node has the given checkpoint generation, or any generation if none is given.
     private func requireReachable(_ generation: CheckpointGeneration?) throws(Refusal) {
-        let wanted = record.goodCheckpoints.filter { generation == nil || $0.generation == generation }
+        let wanted = record.checkpoints.good.filter { generation == nil || $0.generation == generation }
         guard !wanted.contains(where: nodes.hasLiveCopy), let entry = wanted.last else { return }
         throw refuse(
             "checkpoint \(entry.generation) is on node \(entry.node), which is unavailable",
@@ -124,7 +125,7 @@ extension JobChange {
 
     /// Requeues the job to restore a generation, or the newest complete one; suspends the job if none is available.
     mutating func resume(from generation: CheckpointGeneration?, origin: Resumption.Origin) {
-        record.restoreRetry = nil
+        record.checkpoints.restoreRetry = nil
         guard generation != .beginning else { return restartFromBeginning(JobEvent.restartsOnRequest) }
         let entry = generation.flatMap { record.checkpoint($0) } ?? newestRestorable(before: nil)
         guard let entry, entry.state == .complete, nodes.hasLiveCopy(entry) else {
@@ -142,18 +143,20 @@ extension JobChange {
             )
         }
         fallBack(to: entry)
-        record.failedRestores = []
-        record.resumption = Resumption(generation: entry.generation, origin: origin)
+        record.checkpoints.failedRestores = []
+        record.checkpoints.resumption = Resumption(generation: entry.generation, origin: origin)
         requeue("Waits to resume from checkpoint \(entry.generation).")
     }
 
     /// Requeues the job to start from its beginning, and marks its checkpoints outside the trash for deletion.
     mutating func restartFromBeginning(_ event: (LostWork) -> JobEvent) {
-        let lost = lostWork(since: record.iterationBase, isAlwaysReported: true)
-        fallBack(to: record.iterationBase)
-        record.resumption = nil
-        record.failedRestores = []
-        for index in record.catalog.indices where record.catalog[index].state != .trashed { retire(index) }
+        let lost = lostWork(since: record.progress.iterationBase, isAlwaysReported: true)
+        fallBack(to: record.progress.iterationBase)
+        record.checkpoints.resumption = nil
+        record.checkpoints.failedRestores = []
+        for index in record.checkpoints.catalog.indices where record.checkpoints.catalog[index].state != .trashed {
+            retire(index)
+        }
         requeue(event(lost))
     }
 
@@ -168,38 +171,38 @@ extension JobChange {
         switch resize.allocation {
         case .pin(let vcpus):
             try checkVCPUs(vcpus, "An allocation")
-            record.pinnedAllocation = vcpus
-            record.allocation = vcpus
+            record.resources.pinnedAllocation = vcpus
+            record.resources.allocation = vcpus
             parts.append("its allocation is held at \(vcpus) vCPUs")
             note("heldVCPUs", vcpus.rawValue)
         case .release:
-            record.pinnedAllocation = nil
+            record.resources.pinnedAllocation = nil
             parts.append("the policy sets its allocation again")
             note("heldVCPUs", nil)
         case nil: break
         }
         if let cpu = resize.cpuLimit {
             if case .limit(let limit) = cpu { try checkVCPUs(limit, "A CPU limit") }
-            record.limits.cpu = cpu
+            record.resources.limits.cpu = cpu
             parts.append(record.cpuLimit.map { "its CPU limit is \($0) vCPUs" } ?? "it has no CPU limit")
             note("cpuLimitVCPUs", record.cpuLimit?.rawValue)
         }
         if resize.memory == .zero {
-            record.limits.memory = nil
+            record.resources.limits.memory = nil
             parts.append(record.memoryLimit.map { "its memory limit is \($0)" } ?? "it has no memory limit")
         } else if let memory = resize.memory {
             guard memory >= .mebibytes(1) else {
                 throw Refusal(.invalid, "A memory limit is at least 1 MiB; \(memory) is too small.")
             }
-            record.limits.memory = memory
+            record.resources.limits.memory = memory
             parts.append("its memory limit is \(memory)")
         }
-        if resize.memory != nil, let limit = record.memoryLimit { record.memoryShortage?.limit = limit }
+        if resize.memory != nil, let limit = record.memoryLimit { record.resources.memoryShortage?.limit = limit }
         if resize.memory != nil { note("memoryBytes", record.memoryLimit.map { Double($0.rawValue) }) }
         guard !parts.isEmpty else {
             throw Refusal(.invalid, "Say what to change: the vCPUs, the CPU limit or the memory.")
         }
-        numbers.insert(.init(name: "allocationVCPUs", value: record.allocation.rawValue), at: 0)
+        numbers.insert(.init(name: "allocationVCPUs", value: record.resources.allocation.rawValue), at: 0)
         emit(.resized(by: resize.by, parts, numbers: numbers))
     }
 
@@ -235,8 +238,8 @@ extension JobChange {
                 return
             }
             record.request = .cancel(grace: grace, requested: time, by: user)
-            let open = record.openCheckpoint
-            record.openCheckpoint = nil
+            let open = record.checkpoints.open
+            record.checkpoints.open = nil
             enter(.stopping, "Is being stopped: \(user) cancelled it.")
             if let exit = open?.exit { handleContainerEnd(exit) }
             guard isMirrorUnreachable else { return }

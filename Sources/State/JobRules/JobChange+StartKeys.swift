@@ -9,7 +9,7 @@ extension JobRecord {
             role.isRunnable || tasks?.implicitCount ?? 0 > 0
         else { return nil }
         // A job that resumes from a checkpoint may start until `notAfter`, and runs for the remaining time.
-        return resumption == nil ? end - (specification.scheduling.timeLimit ?? .zero) : end
+        return checkpoints.resumption == nil ? end - (specification.scheduling.timeLimit ?? .zero) : end
     }
 }
 
@@ -20,10 +20,10 @@ extension JobChange {
             throw Refusal(.invalid, "'\(job.name)' runs on a schedule. Remove `hold`, `notBefore` and `notAfter`.")
         }
         if let start = job.notBefore, start > time {
-            record.notBefore = start
+            record.attempts.notBefore = start
             record.message = "Waits until \(start.secondsText)."
         }
-        if let latest = record.latestStart, let end = job.notAfter, latest < record.notBefore ?? time {
+        if let latest = record.latestStart, let end = job.notAfter, latest < record.attempts.notBefore ?? time {
             throw Refusal(
                 .invalid,
                 "'\(job.name)' cannot run for its time limit before \(end.secondsText). Choose a later end or a "
@@ -31,7 +31,7 @@ extension JobChange {
             )
         }
         guard job.startsHeld else { return }
-        record.hold = HoldRecord(by: record.submitter, isAdministrator: false)
+        record.blockers.hold = HoldRecord(by: record.submitter, isAdministrator: false)
         emit(.heldOrPaused(JobControl(.hold, by: record.submitter, time: time)))
     }
 

@@ -14,7 +14,7 @@ extension JobRecord {
     ///
     /// It is stored in `completedIterations`. A checkpoint is valid only for its own iteration, so it cannot be
     /// restored into another step.
-    package var stepIndex: Int { specification.steps == nil ? 0 : completedIterations }
+    package var stepIndex: Int { specification.steps == nil ? 0 : progress.completedIterations }
 
     /// Whether an exit completes the current step, and another step follows.
     package func continuesWithNextStep(after exit: ContainerExit) -> Bool {
@@ -42,27 +42,27 @@ extension ContainerExit {
 extension JobChange {
     /// Restarts a queued job from its first step if it has no checkpoint, because the earlier steps' files are lost.
     mutating func rewindSteps() {
-        guard record.specification.steps != nil, record.resumption == nil else { return }
+        guard record.specification.steps != nil, record.checkpoints.resumption == nil else { return }
         if record.stepIndex > 0 {
             emit(.stepsRepeated)
             retireAllCheckpoints()
         }
         fallBack(to: .zero)
-        record.completedIterations = 0
-        record.stepRuns = nil
+        record.progress.completedIterations = 0
+        record.progress.stepRuns = []
     }
 
     /// Starts the next step on the same node, which has the shared files.
     mutating func advanceStep(after exit: ContainerExit) {
         // An imported job has no entry for its first step.
-        var runs = record.stepRuns ?? []
+        var runs = record.progress.stepRuns
         var run = runs.popLast() ?? StepRun(incarnation: Incarnation(rawValue: 0), began: record.submitted)
         run.exitCode = exit.shellCode
-        record.stepRuns = runs + [run]
+        record.progress.stepRuns = runs + [run]
         emit(.stepEnded(record, exitCode: run.exitCode ?? 0))
-        record.completedIterations += 1
+        record.progress.completedIterations += 1
         record.lastExit = nil
-        record.resumption = nil
+        record.checkpoints.resumption = nil
         retireAllCheckpoints()
         beginNextIncarnation()
     }
@@ -70,7 +70,7 @@ extension JobChange {
     /// Begins the current step in the job's new container.
     mutating func beginStep(of steps: [JobStep]) {
         if let step = steps.dropFirst(record.stepIndex).first { record.specification.select(step) }
-        record.stepRuns = (record.stepRuns ?? []) + [StepRun(incarnation: record.incarnation, began: time)]
+        record.progress.stepRuns.append(StepRun(incarnation: record.incarnation, began: time))
         enter(.starting, "Step \(record.stepIndex + 1) of \(steps.count) is starting.")
     }
 }

@@ -61,8 +61,8 @@ struct JobChange {
         queueWarningMail(about: decision)
         if decision.kind == .deadlineMissed || decision.kind == .deadlineMet {
             // A deadline has one outcome, so only the first report counts.
-            guard record.metDeadline == nil else { return }
-            record.metDeadline = decision.kind == .deadlineMet
+            guard record.progress.metDeadline == nil else { return }
+            record.progress.metDeadline = decision.kind == .deadlineMet
         }
         decisions.append(decision)
     }
@@ -71,14 +71,14 @@ struct JobChange {
     mutating func enter(_ state: JobState, _ message: String) {
         if record.state != state {
             record.stateSince = time
-            record.barrier = nil
+            record.checkpoints.barrier = nil
         }
         record.state = state
         if state != .queued, !state.mayHaveContainer { record.assignment = nil }
         switch state {
         case .running, .checkpointing, .migrating: break
         case .queued, .starting, .restoring, .suspended, .stopping, .completed, .failed, .cancelled:
-            record.migration = nil
+            record.migrations.current = nil
         }
         record.message = message
     }
@@ -123,7 +123,7 @@ extension JobChange {
     mutating func wait(because reason: String, _ cause: Reason?) throws(Refusal) {
         guard record.state == .queued else { throw refuse("only a queued job waits", "There is nothing to do.") }
         guard record.message != reason, !record.isGated || record.awaitsRemotePlace else { return }
-        if record.isReplaceable, record.resumption != nil, cause?.code == .noCompatibleNode {
+        if record.isReplaceable, record.checkpoints.resumption != nil, cause?.code == .noCompatibleNode {
             return startCold(because: "No node can restore it.")
         }
         enter(.queued, reason)
@@ -133,9 +133,9 @@ extension JobChange {
 
     /// Puts the job back into the queue, without an assigned node.
     mutating func requeue(_ message: String, notBefore: Timestamp? = nil) {
-        record.notBefore = notBefore
+        record.attempts.notBefore = notBefore
         record.incarnationStarted = nil
-        record.openCheckpoint = nil
+        record.checkpoints.open = nil
         record.assignment = nil
         enter(.queued, message)
     }
@@ -158,7 +158,7 @@ extension JobChange {
 extension JobChange {
     mutating func begin(on node: NodeID) throws(Refusal) {
         guard record.state == .queued else { throw refuse("only a queued job begins", "There is nothing to do.") }
-        if let notBefore = record.notBefore, time < notBefore {
+        if let notBefore = record.attempts.notBefore, time < notBefore {
             throw refuse("its next try is due in \((notBefore - time).text)", "Begin it then.")
         }
         try requireUngated()
@@ -166,7 +166,7 @@ extension JobChange {
         try requireAssigned(to: node)
         try requireNotOnHold()
         record.node = node
-        record.notBefore = nil
+        record.attempts.notBefore = nil
         clampTimeLimitToNotAfter()
         rewindSteps()
         beginNextIncarnation()
@@ -175,18 +175,22 @@ extension JobChange {
     /// Begins the job's next container, which is restored if `resumption` is set.
     mutating func beginNextIncarnation() {
         _ = record.takeIncarnation()
-        record.failedMigrations = nil
+        record.migrations.failed = nil
         record.mirror = nil
         forgetUndoneOOMKill()
         record.incarnationStarted = nil
-        record.openCheckpoint = nil
-        record.iterationBase = record.resumption == nil ? record.ledger.total : record.iterationBase
-        if let resumption = record.resumption {
+        record.checkpoints.open = nil
+        record.progress.iterationBase =
+            record.checkpoints.resumption == nil ? record.progress.ledger.total : record.progress.iterationBase
+        if let resumption = record.checkpoints.resumption {
             enter(.restoring, "Is being restored from checkpoint \(resumption.generation).")
         } else if let steps = record.specification.steps {
             beginStep(of: steps)
         } else if record.totalIterations > 1 {
-            enter(.starting, "Iteration \(record.completedIterations + 1) of \(record.totalIterations) is starting.")
+            enter(
+                .starting,
+                "Iteration \(record.progress.completedIterations + 1) of \(record.totalIterations) is starting."
+            )
         } else {
             enter(.starting, record.specification.execution.startingMessage)
         }
@@ -202,14 +206,14 @@ extension JobChange {
         countStart()
         record.incarnationStarted = time
         record.firstStarted = record.firstStarted ?? time
-        record.failedRestores = []
-        record.restoreRetry = nil
-        record.failedCheckpoints = nil
-        record.changeDoubts { $0.acceptsFiles = nil }
+        record.checkpoints.failedRestores = []
+        record.checkpoints.restoreRetry = nil
+        record.checkpoints.failures = nil
+        record.changeDoubts { $0.acceptsFiles = false }
         enter(.running, record.mirror?.message ?? record.runningMessage)
         let isFirst = record.firstStarted == time
-        if let resumption = record.resumption {
-            record.resumption = nil
+        if let resumption = record.checkpoints.resumption {
+            record.checkpoints.resumption = nil
             emit(.restored(record, from: resumption.generation, in: waited))
             consumeSleepCheckpoint()
         } else if isFirst || record.totalIterations <= 1 {
@@ -225,7 +229,7 @@ extension JobChange {
         }
         // The agent process that began the migration is gone and cannot hand the job over. So abort the migration, and
         // let the container keep running on this node.
-        if let migration = record.migration, migration.phase == .prepared {
+        if let migration = record.migrations.current, migration.phase == .prepared {
             abandonMigration(because: "the agent of node \(migration.source) was restarted")
         }
         emit(.adopted)
@@ -240,19 +244,19 @@ extension JobChange {
         let event = record.datasets?.denial.map(JobEvent.denied) ?? refusingCompletionInDoubt(event)
         let state: JobState = event.kind == .completed ? .completed : event.kind == .cancelled ? .cancelled : .failed
         record.ended = time
-        record.awaitedWriter = nil
-        record.allocation = .zero
-        record.pinnedAllocation = nil
+        record.blockers.awaitedWriter = nil
+        record.resources.allocation = .zero
+        record.resources.pinnedAllocation = nil
         record.request = nil
-        record.openCheckpoint = nil
-        record.resumption = nil
-        record.restoreRetry = nil
-        record.notBefore = nil
+        record.checkpoints.open = nil
+        record.checkpoints.resumption = nil
+        record.checkpoints.restoreRetry = nil
+        record.attempts.notBefore = nil
         record.incarnationStarted = nil
         let finalEvent = keepLastCheckpoint(endingWith: event)
         record.address = nil
         enter(state, finalEvent.withFinalSummary(record, at: time))
-        record.hasKeptFiles = nil
+        record.result.hasKeptFiles = false
         if state == .completed { recordDeadlineOutcome(cpuTime: nil) }
     }
 
@@ -260,35 +264,37 @@ extension JobChange {
     ///
     /// The job may keep running.
     mutating func checkObjective() {
-        guard case .cpuTime(let amount, _) = record.specification.objective, record.metDeadline == nil,
-            record.ledger.total >= amount, !record.specification.hasFixedCPUs
+        guard case .cpuTime(let amount, _) = record.specification.objective, record.progress.metDeadline == nil,
+            record.progress.ledger.total >= amount, !record.specification.hasFixedCPUs
         else { return }
         recordDeadlineOutcome(cpuTime: amount)
     }
 
     private mutating func recordDeadlineOutcome(cpuTime: Duration?) {
-        guard let deadline = record.deadline ?? record.sharedVerdict?.deadline, record.metDeadline == nil else {
+        guard let deadline = record.deadline ?? record.sharedVerdict?.deadline, record.progress.metDeadline == nil
+        else {
             return
         }
         let slack = deadline - time
-        record.metDeadline = slack >= .zero
+        record.progress.metDeadline = slack >= .zero
         emit(.deadlineOutcome(slack: slack, cpuTime: cpuTime))
     }
 
     /// Resets the job's CPU time to a checkpoint's value, and counts the difference as lost work.
     mutating func fallBack(to consumed: Duration) {
-        let lost = record.ledger.total - consumed
+        let lost = record.progress.ledger.total - consumed
         // Moving forward to a newer checkpoint makes `lost` negative. That reduces the total of lost work only if the
         // job has not run since it fell back to the older checkpoint.
         let mayRegainWork = retriesBlockedRestores && record.incarnationStarted == nil
-        record.lost = mayRegainWork ? max(.zero, record.lost + lost) : record.lost + max(.zero, lost)
-        record.ledger.rollBack(to: consumed)
+        record.progress.lost =
+            mayRegainWork ? max(.zero, record.progress.lost + lost) : record.progress.lost + max(.zero, lost)
+        record.progress.ledger.rollBack(to: consumed)
         record.dropProgress(after: consumed)
     }
 
     mutating func fallBack(to entry: CatalogEntry) { fallBack(to: entry.consumed) }
 
     mutating func retireAllCheckpoints() {
-        for index in record.catalog.indices { retire(index) }
+        for index in record.checkpoints.catalog.indices { retire(index) }
     }
 }

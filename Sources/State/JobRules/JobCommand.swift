@@ -17,7 +17,7 @@ package enum JobCommand: SubsystemCommand {
     ///
     /// Before state format 10 every replica ignores `cause`, as release 0.4.0 does, so the field needs no newer format.
     case waiting(job: JobID, reason: String, time: Timestamp, cause: Reason? = nil)
-    /// Assigns a queued job to a node and, since state format 10, to the GPUs with these IDs.
+    /// Assigns a queued job to a node, and to the GPUs with these IDs.
     case assign(job: JobID, node: NodeID, reason: String, time: Timestamp, gpus: [String]? = nil)
     /// Assigns a queued job that accepts a remote GPU or none.
     ///
@@ -179,8 +179,6 @@ package struct Submission: Sendable, Codable, Equatable {
     package var id: JobID
     package var specification: JobSpecification
     /// The encrypted values that were removed from the specification.
-    ///
-    /// Stored since state format 8.
     package var sealedEnvironment: SealedEnvironment?
     package var submitter: UserID
     package var time: Timestamp
@@ -188,16 +186,10 @@ package struct Submission: Sendable, Codable, Equatable {
     package var idempotencyKey: String?
     package var admission: AdmissionSummary?
     /// The Unix user as whom the job accesses host paths; nil if it uses none or is unrestricted.
-    ///
-    /// Stored since state format 8.
     package var account: UnixUser?
     /// The key with which the job's containers act as its owner.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package var token: UserKey?
     /// The job's relations to other jobs, as the leader has resolved them.
-    ///
-    /// Stored since state format 9.
     @BoxedOptional package var flow: Flow?
     /// Why the job must wait, as admission control determined at submission.
     ///

@@ -14,8 +14,6 @@ package struct JobDatasets: Sendable, Codable, Equatable {
     /// The dataset versions that the job has written.
     package var outputs: [DatasetVersionID] = []
     /// The last of them, if it is marked as incomplete only because the job's result was in doubt.
-    ///
-    /// Stored since state format 12.
     package var heldOutput: DatasetVersionID?
     /// The digests of the images that its containers had.
     package var imageDigests: [String] = []
@@ -34,7 +32,7 @@ package struct JobDatasets: Sendable, Codable, Equatable {
 extension JobRecord {
     /// The mounted versions and their mount points; empty until they are pinned.
     package var datasetMounts: [(version: DatasetVersionID, target: String, isCopy: Bool)] {
-        zip(datasets?.inputs ?? [], specification.datasets ?? []).map { ($0, $1.target, $1.isCopy == true) }
+        zip(datasets?.inputs ?? [], specification.datasets ?? []).map { ($0, $1.target, $1.isCopy) }
     }
 
     /// The `datasets` entries of the job's specification, with the pinned version numbers filled in.

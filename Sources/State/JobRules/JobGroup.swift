@@ -131,7 +131,7 @@ package enum JobGroup: Sendable, Comparable {
 extension JobRecord {
     /// Whether the job is queued, and has no assignment, no earlier node and no checkpoint.
     package var awaitsFirstPlacement: Bool {
-        state == .queued && assignment == nil && node == nil && catalog.isEmpty && !hasBeenPlaced
+        state == .queued && assignment == nil && node == nil && checkpoints.catalog.isEmpty && !hasBeenPlaced
     }
 
     /// Whether the job's licences count as used: from its assignment until its container has ended.
@@ -147,14 +147,14 @@ extension JobRecord {
     ///
     /// A job whose checkpoint files are still on a disk is kept, so that nobody forgets to delete them.
     var isArchivable: Bool {
-        ended != nil && catalog.isEmpty && flow?.hasKeptChildren != true && pendingNotifications.isEmpty
-            && !isKeptForRetry && flow?.isRetained != true && doubts?.isKept != true && flow?.removal == nil
+        ended != nil && checkpoints.catalog.isEmpty && flow?.hasKeptChildren != true && pendingNotifications.isEmpty
+            && !isKeptForRetry && flow?.isRetained != true && result.doubts?.isKept != true && flow?.removal == nil
     }
 
     /// Whether it is in ``JobGroup/needingFiles``.
     package var needsFiles: Bool {
         // Except for function calls, children use the files of their parent, which is in the group already.
-        (state.isFinal ? keepsCheckpoint || doubts?.isKept == true || isInTrash : index == nil || call != nil)
+        (state.isFinal ? keepsCheckpoint || result.doubts?.isKept == true || isInTrash : index == nil || call != nil)
             && specification.hasFiles
             && !specification.files.digests.isEmpty
     }
@@ -165,8 +165,8 @@ extension JobRecord {
     var groups: [JobGroup] {
         let role = role
         var groups: [JobGroup] = [.all]
-        if !catalog.isEmpty, role.ownsCheckpointFiles {
-            let nodes = catalog.flatMap { $0.holders + $0.wantedCopies + ($0.copies?.declined ?? []) }
+        if !checkpoints.catalog.isEmpty, role.ownsCheckpointFiles {
+            let nodes = checkpoints.catalog.flatMap { $0.holders + $0.wantedCopies + ($0.copies?.declined ?? []) }
             groups += [.checkpointed] + Set(nodes).sorted().map(JobGroup.checkpointOn)
         }
         if sealedEnvironment != nil || !specification.environment.isEmpty {
@@ -183,14 +183,14 @@ extension JobRecord {
         groups += flowGroups
         groups += volumeGroups
         groups += deadlineGroups
-        if let licences = specification.resources.licences, holdsLicences {
-            groups += licences.map { JobGroup.holdingLicence($0.name) }
+        if !specification.resources.licences.isEmpty, holdsLicences {
+            groups += specification.resources.licences.map { JobGroup.holdingLicence($0.name) }
         }
         if awaitsFirstPlacement, !isGated, specification.plannedObjective != nil { groups.append(.waitingDeadline) }
         if specification.hasBareDeadline, !sharesParentsEstimate { groups.append(.deadlinesWithoutWork) }
         if role == .array, hasAdmittedDeadline { groups.append(.admittedArrays) }
         if isQuarantined { groups.append(.quarantined) }
-        if memoryShortage != nil { groups.append(.shortOfMemory) }
+        if resources.memoryShortage != nil { groups.append(.shortOfMemory) }
         if latestStart != nil { groups.append(.expiring) }
         if needsFiles { groups.append(.needingFiles) }
         if specification.usesDatasets { groups.append(.usingDatasets) }
@@ -200,7 +200,7 @@ extension JobRecord {
         if role.isGang, state.mayHaveContainer { groups.append(.placedGangs) }
         if role.isGang, state == .starting || state == .restoring { groups.append(.startingGangs) }
         if address != nil || specification.network?.address != nil { groups.append(.withOwnAddress) }
-        for case let node? in [node, assignedNode, migration?.source, migration?.destination]
+        for case let node? in [node, assignedNode, migrations.current?.source, migrations.current?.destination]
         where !groups.contains(.on(node)) {
             groups.append(.on(node))
         }
@@ -215,8 +215,8 @@ extension JobRecord {
         if state == .queued || specification.resources.gpus > 0 && assignment?.gpus == nil {
             groups.append(.activeQueued)
         }
-        if migration != nil { groups.append(.migrating) }
-        if failedCheckpoints != nil || restoreRetry != nil { groups.append(.withCheckpointProblems) }
+        if migrations.current != nil { groups.append(.migrating) }
+        if checkpoints.failures != nil || checkpoints.restoreRetry != nil { groups.append(.withCheckpointProblems) }
         if specification.allowedSites != nil { groups.append(.siteRestricted) }
         if activeToken != nil { groups.append(.withToken) }
         return groups

@@ -327,7 +327,7 @@ extension Flow {
         if member != nil { return .member }
         if instance != nil { return .instance }
         if call != nil { return .call }
-        if isTemplate == true { return .stepTemplate }
+        if isTemplate { return .stepTemplate }
         if service != nil { return .service }
         if function != nil { return .function }
         if stack != nil { return .stack }

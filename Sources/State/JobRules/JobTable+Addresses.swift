@@ -17,7 +17,7 @@ extension JobTable {
         guard let network else {
             return "the node has no bridge for containers with an address of their own (network.bridge)"
         }
-        if record.specification.isIsolated || record.specification.type.isOwnerOnly, network.isRouted != true {
+        if record.specification.isIsolated || record.specification.type.isOwnerOnly, !network.isRouted {
             return "the node has a bridge of its own (network.bridge), which does not keep accounts apart"
         }
         if let address = record.address {
@@ -55,7 +55,7 @@ extension JobTable {
                     "Choose another node, or widen its network.range."
                 )
             }
-            let length = network.isRouted == true ? 32 : network.subnet.length
+            let length = network.isRouted ? 32 : network.subnet.length
             change.record.address = lease == nil ? IPv4Prefix(address, length: length) : nil
             change.record.flow?.leasedAddress = lease?.address
             try change.begin(on: node)
@@ -67,7 +67,7 @@ extension JobTable {
     /// The address for a new container; that of a job which may be continued is taken last.
     private func nextAddress(in network: NodeNetwork) -> IPv4Address? {
         let used = usedAddresses
-        let former = jobs(in: .withFormerAddress).compactMap(\.formerAddress?.address)
+        let former = jobs(in: .withFormerAddress).compactMap(\.checkpoints.formerAddress?.address)
         return freedAddresses.nextAddress(in: network, used: used.union(former))
             ?? freedAddresses.nextAddress(in: network, used: used)
     }

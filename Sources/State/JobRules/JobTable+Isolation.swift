@@ -16,7 +16,7 @@ extension JobTable {
         where isSelected: (JobRecord) -> Bool
     ) {
         for record in jobs(in: .live)
-        where record.node == nil && record.assignment == nil && record.catalog.isEmpty
+        where record.node == nil && record.assignment == nil && record.checkpoints.catalog.isEmpty
             && record.role.hasOwnLifecycle && record.memberIDs.isEmpty
             && !record.specification.execution.isExternallyManaged && isSelected(record)
         {

@@ -112,7 +112,9 @@ package struct QualifiedName: Sendable, CustomStringConvertible {
 extension Visibility {
     /// Whether the viewer sees a job, with its output, history and checkpoints.
     package func includes(_ job: JobRecord) -> Bool {
-        if let node, job.node == node || job.assignedNode == node || job.migration?.source == node { return true }
+        if let node, job.node == node || job.assignedNode == node || job.migrations.current?.source == node {
+            return true
+        }
         return includes(owner: job.submitter, account: job.specification.scheduling.account)
     }
 }

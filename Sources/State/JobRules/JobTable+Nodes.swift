@@ -8,7 +8,7 @@ extension JobTable {
     package func jobsLeft(on node: NodeID) -> [JobRecord] {
         jobs(in: .on(node)).filter { job in
             (job.state.mayHaveContainer && job.node == node) || job.assignedNode == node
-                || (job.migration?.source == node && job.migration?.isSourceLost == false)
+                || (job.migrations.current?.source == node && job.migrations.current?.isSourceLost == false)
         }
     }
 
@@ -45,7 +45,8 @@ extension JobTable {
 
     /// The unavailable nodes that have the checkpoint which a queued job waits for; empty if a live node has it.
     package func unavailableCheckpointNodes(for job: JobRecord, in cluster: JobContext) -> [NodeID] {
-        guard job.state == .queued, let resumption = job.resumption, let entry = job.checkpoint(resumption.generation),
+        guard job.state == .queued, let resumption = job.checkpoints.resumption,
+            let entry = job.checkpoint(resumption.generation),
             !cluster.nodes.hasLiveCopy(entry)
         else { return [] }
         return entry.holders
@@ -80,9 +81,11 @@ extension JobTable {
             if job.node != nil { change.record.node = node }
             change.record.assignment?.node = node
             change.record.flow?.block?.node = node
-            for index in job.catalog.indices {
-                change.record.catalog[index].node = node
-                if !job.catalog[index].holders.isEmpty { change.record.catalog[index].copies?.holders = [node] }
+            for index in job.checkpoints.catalog.indices {
+                change.record.checkpoints.catalog[index].node = node
+                if !job.checkpoints.catalog[index].holders.isEmpty {
+                    change.record.checkpoints.catalog[index].copies?.holders = [node]
+                }
             }
             store(change, into: &acceptance)
         }
@@ -96,7 +99,7 @@ extension JobTable {
         let remainingJobs = jobs(in: .on(node)).filter {
             ($0.state.mayHaveContainer && $0.node == node
                 && !(isLost && $0.specification.execution.isExternallyManaged))
-                || ($0.migration?.isSourceLost == false && $0.occupiedNodes.contains(node))
+                || ($0.migrations.current?.isSourceLost == false && $0.occupiedNodes.contains(node))
         }
         guard remainingJobs.isEmpty else {
             throw Refusal(
@@ -144,7 +147,7 @@ extension JobTable {
         recoverJobs(from: node, cause: cause, at: time, in: cluster, into: &acceptance)
         reconcileGangs(withPartsOn: node, at: time, in: cluster, into: &acceptance)
         for job in jobs(in: .checkpointOn(node))
-        where job.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
+        where job.checkpoints.catalog.contains(where: { $0.state == .retiring && $0.holders.contains(node) }) {
             var change = JobChange(job, at: time, in: cluster)
             change.forgetRetiringFiles(of: node)
             store(change, into: &acceptance)
@@ -242,7 +245,7 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         for job in jobs(in: .on(node))
-        where job.node == node && (job.request?.isEviction == true || job.migration?.source == node) {
+        where job.node == node && (job.request?.isEviction == true || job.migrations.current?.source == node) {
             var change = JobChange(job, at: time, in: cluster)
             change.cancelEviction()
             store(change, into: &acceptance)
@@ -277,7 +280,9 @@ extension JobTable {
 extension JobRecord {
     /// Whether the job ran on, is assigned to, or has a checkpoint on any node except the given one.
     package func refersToNode(otherThan other: NodeID) -> Bool {
-        ([node, assignedNode, lease?.node].compactMap(\.self) + catalog.flatMap(\.holders)).contains { $0 != other }
+        ([node, assignedNode, lease?.node].compactMap(\.self) + checkpoints.catalog.flatMap(\.holders)).contains {
+            $0 != other
+        }
     }
 
     /// Whether the job has not started, and has a deadline that admission control has not evaluated.

@@ -20,7 +20,7 @@ extension JobTable {
         let cause = "The agent of node \(node) crashed repeatedly while it worked on this job."
         let held = job.lookupParentID ?? id
         var acceptance = try change(held, at: time, in: cluster) { (change) throws(Refusal) in
-            change.record.hold = hold
+            change.record.blockers.hold = hold
             if change.record.state == .queued { change.record.assignment = nil }
             change.emit(.reported(.warned, "\(cause) The job is held.", reason: Reason(.agentCrashed, node: node)))
         }
@@ -42,7 +42,7 @@ extension JobTable {
 
 extension JobRecord {
     /// Whether it is held because an agent crashed on it.
-    package var isQuarantined: Bool { hold?.crashedNode != nil }
+    package var isQuarantined: Bool { blockers.hold?.crashedNode != nil }
 
     /// Whether the job is live, and has no container that another node would have to stop.
     package func mayBeQuarantined(by node: NodeID) -> Bool {

@@ -30,7 +30,7 @@ extension JobTable {
     /// This affects all tasks of an array, because they share the token.
     mutating func revokeTokenIfExposed(of job: JobRecord, into acceptance: inout Acceptance) {
         guard let token = job.token else { return }
-        let owners = [job.node, job.assignedNode, job.migration?.destination].compactMap { $0?.owner }
+        let owners = [job.node, job.assignedNode, job.migrations.current?.destination].compactMap { $0?.owner }
         if owners.contains(where: { $0 != job.submitter }) { revokeJobTokens(into: &acceptance) { $0 == token } }
     }
 }

@@ -22,14 +22,14 @@ extension JobTable {
         for key in keys.sorted() {
             for job in Array(jobs(in: .wantingVolume(key))) {
                 var change = JobChange(job, at: time, in: cluster)
-                change.record.awaitedWriter = nil
+                change.record.blockers.awaitedWriter = nil
                 // If the job also waits for something else, such as a dependency, its status message is left alone.
                 let isReady = job.state == .queued && !change.record.isGated && !job.isOnHold
                 if isReady, let event = volumeConflict(of: job) {
-                    change.record.awaitedWriter = event.reason?.job
+                    change.record.blockers.awaitedWriter = event.reason?.job
                     if job.message != event.message { change.enter(.queued, event) }
                     change.report(wait: event.reason)
-                } else if isReady, job.awaitedWriter != nil {
+                } else if isReady, job.blockers.awaitedWriter != nil {
                     change.enter(.queued, "Waits for its first start.")
                 }
                 store(change, into: &acceptance)
@@ -84,7 +84,7 @@ extension JobRecord {
                 guard instance != nil, let parent else { return nil }
                 key += "/\(parent)"
             }
-            return VolumeUse(name: mount.name, key: key, isExclusive: mount.isExclusive == true && instance != nil)
+            return VolumeUse(name: mount.name, key: key, isExclusive: mount.isExclusive && instance != nil)
         }
     }
 

@@ -148,14 +148,14 @@ extension JobTable {
     /// Checkpoints whose files are to be deleted.
     package var retiringCheckpoints: [(job: JobID, generation: CheckpointGeneration)] {
         jobs(in: .checkpointed).flatMap { job in
-            job.catalog.filter { $0.state == .retiring }.map { (job.id, $0.generation) }
+            job.checkpoints.catalog.filter { $0.state == .retiring }.map { (job.id, $0.generation) }
         }
     }
 
     /// The numbers of the keys with which a checkpoint or an environment is encrypted.
     package func neededKeys() -> Set<UInt64> {
         Set(
-            jobs(in: .checkpointed).flatMap(\.catalog).compactMap(\.seal?.key)
+            jobs(in: .checkpointed).flatMap(\.checkpoints.catalog).compactMap(\.seal?.key)
                 + records.environmentKeys.filter { $0 != 0 }
         )
     }
@@ -194,7 +194,7 @@ extension JobTable {
         let old = records[id]
         account(for: &change, after: old, into: &acceptance)
         // The run time of a continued job lacks its earlier part.
-        let isWholeRun = !change.has(.keptCheckpoints) || change.record.readmitted == nil
+        let isWholeRun = !change.has(.keptCheckpoints) || change.record.blockers.readmitted == nil
         if change.record.state == .completed, old?.state != .completed, change.has(.workEstimates), isWholeRun {
             runHistory.add(change.record)
         }
@@ -313,7 +313,7 @@ extension JobTable {
                 record.incarnationStarted != nil
             else { continue }
             var change = JobChange(record, at: time, in: cluster)
-            change.record.ledger.record(reading.consumed)
+            change.record.progress.ledger.record(reading.consumed)
             if cluster.has(.jobMeasurements) { change.record.addMeasurements(of: reading) }
             change.checkObjective()
             store(change, into: &acceptance)
@@ -334,7 +334,7 @@ extension JobTable {
         for allocation in changes {
             guard let record = records[allocation.job], !record.state.isFinal else { continue }
             var change = JobChange(record, at: time, in: cluster)
-            change.record.allocation = record.pinnedAllocation ?? allocation.allocation
+            change.record.resources.allocation = record.resources.pinnedAllocation ?? allocation.allocation
             if let decision = allocation.decision { change.recordDecision(decision) }
             store(change, into: &acceptance)
         }

@@ -41,7 +41,7 @@ extension JobRecord {
         // Only this copy loses its isolation. The replicated record keeps it, because the cluster's own nodes also act
         // on the job's behalf.
         if specification.isIsolated, specification.isForNodes(of: owner) {
-            record.specification.container.isIsolated = nil
+            record.specification.container.isIsolated = false
         }
         return record
     }

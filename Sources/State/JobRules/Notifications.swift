@@ -9,7 +9,7 @@ package struct JobNotification: Sendable, Codable, Hashable {
     package var end: Timestamp
     /// The text, if the notification is a warning.
     ///
-    /// `end` is then the time of the warning. Stored since state format 10.
+    /// `end` is then the time of the warning.
     package var warning: String?
 
     // A field that is missing here is not stored.
@@ -24,12 +24,12 @@ extension JobRecord {
     ///
     /// An array notifies once, a schedule for each run, and a function for each call.
     package var pendingNotifications: [JobNotification] {
-        if ended == nil, let owedWarning { return [owedWarning] }
+        if ended == nil, let owedWarning = notifications.owedWarning { return [owedWarning] }
         guard let notify = specification.notify, let ended, role.notifiesOfEnd,
             notify.on.holds(for: state, isSkipped: isSkipped)
         else { return [] }
         return notify.channels.map { JobNotification(job: id, channel: $0, end: ended) }.filter {
-            settledNotifications?.contains($0) != true
+            !notifications.settled.contains($0)
         }
     }
 }
@@ -43,7 +43,7 @@ extension JobChange {
             !record.role.isSummarizedByParent
         else { return }
         let text = String(decoding: decision.sentence.utf8.prefix(500), as: UTF8.self)
-        record.owedWarning = JobNotification(job: record.id, channel: .mail, end: time, warning: text)
+        record.notifications.owedWarning = JobNotification(job: record.id, channel: .mail, end: time, warning: text)
     }
 
     /// Records that a notification was sent or given up.
@@ -52,10 +52,10 @@ extension JobChange {
         guard record.pendingNotifications.contains(notification) else {
             throw Refusal(.stale, "Job \(record.id) has no such pending notification.")
         }
-        record.owedWarning = nil
+        record.notifications.owedWarning = nil
         if notification.warning == nil {
-            record.settledNotifications =
-                (record.settledNotifications ?? []).filter { $0.end == notification.end } + [notification]
+            record.notifications.settled =
+                record.notifications.settled.filter { $0.end == notification.end } + [notification]
         }
         let reason = isSent ? nil : Reason(.notificationFailed)
         emit(.reported(isSent ? .notified : .warned, sentence, reason: reason))

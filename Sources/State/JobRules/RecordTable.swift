@@ -190,11 +190,11 @@ extension JobRecord {
     /// It counts towards the state's size limit since state format 10.
     var listByteCount: Int {
         // Allow 200 bytes per dependency, which is stored twice, with an ID, an owner and two names.
-        var count = 200 * (specification.after?.count ?? 0)
-        for label in (specification.constraints.labelAlternatives ?? []).joined() {
+        var count = 200 * (specification.after.count)
+        for label in specification.constraints.labelAlternatives.joined() {
             count += label.key.utf8.count + label.value.utf8.count
         }
-        for node in specification.constraints.excludedNodes ?? [] { count += node.rawValue.utf8.count }
+        for node in specification.constraints.excludedNodes { count += node.rawValue.utf8.count }
         for key in specification.extraKeys.values { count += key.text.utf8.count }
         for step in specification.steps ?? [] {
             let texts = step.command + step.environment.map(\.name) + Array(step.streams.values)
@@ -206,10 +206,10 @@ extension JobRecord {
         }
         for mount in specification.sharedFolders + specification.instanceVolumes { count += mount.target.utf8.count }
         for mount in specification.mounts { count += mount.source.utf8.count + mount.target.utf8.count }
-        for output in specification.files.stageOut ?? [] {
+        for output in specification.files.stageOut {
             count += output.path.utf8.count + output.destination.text.utf8.count + (output.prefix?.utf8.count ?? 0)
         }
-        for input in specification.files.inputs ?? [] {
+        for input in specification.files.inputs {
             count += input.target.utf8.count
             switch input.source {
             case .text(let text), .url(let text), .upload(let text), .node(let text): count += text.utf8.count

@@ -10,18 +10,23 @@ package struct SealedEnvironment: Sendable, Codable, Equatable {
     /// The job for which the values were encrypted; set if this is a child's copy of its parent's values.
     package internal(set) var job: JobID?
     /// Set if the ciphertext also contains the specification's `sensitiveFields`, after the values.
-    ///
-    /// Stored since state format 10.
-    private var withParts: Bool?
+    @OmitEmpty private var withParts = false
+    /// What the sensitive fields in the ciphertext are; empty if they are those of ``SensitiveKind/unnamed``.
+    @OmitEmpty package var layout: [SensitiveGroup] = []
 
     package init(key: UInt64, box: String, hasSensitiveFields: Bool = false) {
         self.key = key
         self.box = box
-        withParts = hasSensitiveFields ? true : nil
+        withParts = hasSensitiveFields
     }
 
     /// Whether it also holds `JobSpecification.sensitiveFields`.
-    package var hasSensitiveFields: Bool { withParts == true }
+    package var hasSensitiveFields: Bool { withParts }
+
+    /// What the sensitive fields in the ciphertext of a job are.
+    package func layout(for job: JobSpecification) -> [SensitiveGroup] {
+        layout.isEmpty && withParts ? job.layout(of: SensitiveKind.unnamed) : layout
+    }
 }
 
 extension JobSpecification {

@@ -13,7 +13,7 @@ struct UsageMeter: Sendable, Codable, Equatable {
 
 extension JobRecord {
     /// All CPU time that the job has used, including lost work.
-    fileprivate var consumedCPUTime: Duration { ledger.total + lost }
+    fileprivate var consumedCPUTime: Duration { progress.ledger.total + progress.lost }
 
     /// The start of the current usage record; nil unless a container runs.
     ///
@@ -23,8 +23,11 @@ extension JobRecord {
         guard state.mayHaveContainer, state != .migrating, role.runsOnNode, let started = incarnationStarted else {
             return nil
         }
-        return meter
-            ?? UsageMeter(since: max(started, assignment?.time ?? started), cpuTime: ledger.endedContainersTime + lost)
+        return accounting.meter
+            ?? UsageMeter(
+                since: max(started, assignment?.time ?? started),
+                cpuTime: progress.ledger.endedContainersTime + progress.lost
+            )
     }
 
     fileprivate func usage(
@@ -103,7 +106,7 @@ extension JobChange {
             guard !continues || isSplit else { return nil }
             usage = old.usage(from: meter, to: now, nodes: nodes, machines: machines)
         }
-        record.meter = continues && has(.usageIntervals) ? now : nil
+        record.accounting.meter = continues && has(.usageIntervals) ? now : nil
         guard record.state.isFinal, old?.state.isFinal != true, record.role.countsAsJob else { return usage }
         var last =
             usage ?? UsageRecord(user: record.submitter, account: record.shareAccount.rawValue, start: time, end: time)

@@ -61,18 +61,12 @@ package struct ClassSettings: Sendable, Codable, Equatable {
     /// The lifetime of the machines' certificates.
     package var certificateLife = Duration.seconds(30 * 86400)
     /// If set, the machines are *pilots*: allocations of a batch system that end after this time.
-    ///
-    /// Stored since state format 10.
     package var timeLimit: Duration?
     /// How long before its end a pilot is drained; nil means a quarter of the time limit, at most five minutes.
     package var drainTime: Duration?
     /// True if another scheduler runs jobs on the machines, and holds and releases them; otherwise nil.
-    ///
-    /// Stored since state format 11.
     package var isExternal: Bool?
     /// True if the machines are their site's gateways, which run while its other machines do; otherwise nil.
-    ///
-    /// Stored since state format 11.
     package var isGateway: Bool?
     /// Whether automatic scaling is paused.
     package internal(set) var isPaused = false

@@ -35,8 +35,6 @@ package struct MachineRecord: Sendable, Codable, Equatable {
     package internal(set) var key: String?
     package var manualOverride: ManualOverride?
     /// Whether the scheduler of an external class has held or released the machine; nil if it has done neither.
-    ///
-    /// Stored since state format 11.
     package internal(set) var isHeld: Bool?
     /// When the machine's drain began.
     package var drained: Timestamp?

@@ -100,9 +100,9 @@ struct FirewallSets {
 
     /// Lists the ports behind a login, and pairs their containers with the other containers of their owners.
     private mutating func addLogins(of hosted: [PlacedAddress], in plan: NetworkPlan) {
-        let ports = hosted.flatMap { server in (server.loginPorts ?? []).map { (server: server.address, port: $0) } }
+        let ports = hosted.flatMap { server in server.loginPorts.map { (server: server.address, port: $0) } }
         let pairs = hosted.flatMap { server -> [(client: IPv4Address, server: IPv4Address)] in
-            guard server.loginPorts != nil, let account = server.account else { return [] }
+            guard !server.loginPorts.isEmpty, let account = server.account else { return [] }
             let owner = PeerGroup(account: account, user: server.owner)
             return plan.containers.filter(owner.includes).map { ($0.address, server.address) }
         }

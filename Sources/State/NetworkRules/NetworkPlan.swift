@@ -50,8 +50,8 @@ package struct PlacedAddress: Sendable, Hashable, Codable {
     package var refusesConnections = false
     /// The one address that is exempt from ``refusesConnections``: the client of a remote GPU's server.
     package var soleClient: IPv4Address?
-    /// The TCP ports behind a route's login, which accept only nodes and the owner's containers; nil if it has none.
-    package var loginPorts: [Int]?
+    /// The TCP ports behind a route's login, which accept only nodes and the owner's containers.
+    @OmitEmpty package var loginPorts: [Int] = []
     /// Whether the container is still migrating to that node.
     package var isMigratingIn = false
 

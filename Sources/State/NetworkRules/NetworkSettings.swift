@@ -128,9 +128,7 @@ package struct NetworkReport: Sendable, Codable, Equatable {
     /// The physical address at which the other nodes of the site reach this node.
     package var underlay: IPAddress
     /// The node's additional public addresses, which isolated containers must not reach.
-    ///
-    /// Stored since state format 11.
-    package private(set) var publicAddresses: [IPAddress]?
+    @OmitEmpty package private(set) var publicAddresses: [IPAddress] = []
     /// Whether the node can attach containers to the cluster network.
     package var isReady = false
     /// The node's network problems, replicated so that `godwit status` shows them on any agent.
@@ -148,7 +146,7 @@ package struct NetworkReport: Sendable, Codable, Equatable {
         let found = all.filter { address in
             address != underlay && !Firewall.privateNetworks.contains { $0.contains(address) }
         }
-        publicAddresses = found.isEmpty ? nil : Array(found.prefix(Self.addressLimit))
+        publicAddresses = Array(found.prefix(Self.addressLimit))
     }
 }
 

@@ -29,7 +29,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
         guard let attachment = attachment(of: node), let site = site(attachment.report.site) else { return nil }
         let address = site.address(ofNode: attachment.index)
         var member = NetworkMember(node: node, site: site.site, address: address, underlay: attachment.report.underlay)
-        member.publicAddresses = attachment.report.publicAddresses ?? []
+        member.publicAddresses = attachment.report.publicAddresses
         return member
     }
 
@@ -157,7 +157,7 @@ package struct NetworkTable: Sendable, Codable, Equatable {
 
     private mutating func recordReport(_ report: NetworkReport) throws(Refusal) {
         let limits = NetworkReport.limits
-        guard report.problems.count <= limits.count, report.publicAddresses?.count ?? 0 <= NetworkReport.addressLimit,
+        guard report.problems.count <= limits.count, report.publicAddresses.count <= NetworkReport.addressLimit,
             report.problems.allSatisfy({ $0.unicodeScalars.count <= limits.length })
         else { throw Refusal(.invalid, "The report of node \(report.node) is too long.") }
         let site = try record(of: report.site, subnet: nil)

@@ -58,8 +58,6 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     package var site: SiteID
     package var role: NodeRole
     /// Set only for a node that a user owns.
-    ///
-    /// Stored since state format 10.
     package var owner: NodeOwner?
     /// `host:port`, at most 300 characters.
     package var address: String
@@ -70,22 +68,14 @@ package struct NodeRegistration: Sendable, Codable, Equatable {
     /// GPU devices that jobs may use; at most 4096.
     package var deviceCount: Int
     /// The model and memory of each GPU.
-    ///
-    /// Stored since state format 9.
     package var gpus: [GPUKind]?
     /// The GPUs with their IDs and health.
-    ///
-    /// Stored since state format 10.
     package var gpuDevices: [GPUDevice]?
     /// Whether the node also runs jobs that do not select it explicitly by name or role.
     package var takesJobs: Bool
     /// The network for containers with their own IP address.
-    ///
-    /// Stored since state format 5.
     package var network: NodeNetwork?
     /// The CPU features and kernel that checkpoints depend on.
-    ///
-    /// Stored since state format 6.
     package var platform: NodePlatform?
     /// The node's labels: at most 64, with unique keys.
     package var labels: [Label]

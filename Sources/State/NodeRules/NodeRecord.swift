@@ -42,8 +42,6 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// Whether the node is a worker or a gateway.
     package var role: NodeRole { box.fields.role }
     /// Set only for a node that a user owns.
-    ///
-    /// Stored since state format 10.
     package var owner: NodeOwner? { box.fields.owner }
     /// The `host:port` at which other agents reach the node.
     ///
@@ -56,8 +54,6 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// GPU devices that jobs may use.
     package var deviceCount: Int { box.fields.deviceCount }
     /// The model and memory of each GPU; nil without GPUs.
-    ///
-    /// Stored since state format 9.
     package var gpus: [GPUKind]? { box.fields.gpus }
     /// The GPUs with their IDs and health.
     ///
@@ -71,12 +67,8 @@ package struct NodeRecord: Sendable, Codable, Equatable {
     /// Whether the node starts containers: it has `limits.schedulesJobs`, and its disk is not full.
     package var takesJobs: Bool { box.fields.takesJobs }
     /// The network for containers with their own IP address, if the node has one.
-    ///
-    /// Stored since state format 5.
     package var network: NodeNetwork? { box.fields.network }
     /// The CPU features and kernel that checkpoints depend on.
-    ///
-    /// Stored since state format 6.
     package var platform: NodePlatform? { box.fields.platform }
     /// The labels that the agent reports, sorted by key.
     package var labels: [Label] { box.fields.labels }

@@ -17,20 +17,18 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     package var sharesWork: Bool?
     /// Whether this is a group account, not a personal one; it stays true once the account has had a member.
     ///
-    /// If so, it is not the personal account of a user with the same name. Stored since state format 11.
+    /// If so, it is not the personal account of a user with the same name.
     package var isGroup: Bool?
     /// The users who have been removed from the account, sorted.
     ///
     /// The list distinguishes these users' jobs from the jobs of administrators, who may use the account without being
-    /// members. Stored since state format 11.
-    package var formerMembers: [UserID]?
+    /// members.
+    @OmitEmpty package var formerMembers: [UserID] = []
     /// The only sites at which the account's jobs may run, sorted by name; nil allows every site.
-    ///
-    /// Stored since state format 11.
     package var sites: [SiteAgreement]?
     /// The users who see and may stop the account's work, sorted; nil unless the account is a course.
     ///
-    /// A course that has exercises stays one without teachers. Stored since state format 11.
+    /// A course that has exercises stays one without teachers.
     package var teachers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
@@ -47,7 +45,7 @@ package struct ShareAccount: Sendable, Codable, Equatable {
 
     /// Whether the user has lost access to the account, so that the user's jobs in it may not start.
     package func excludes(_ user: UserID) -> Bool {
-        (formerMembers?.contains(user) == true || name.rawValue == user.rawValue) && !hasMember(user)
+        (formerMembers.contains(user) || name.rawValue == user.rawValue) && !hasMember(user)
     }
 }
 
@@ -104,9 +102,7 @@ package struct JobQueue: Sendable, Codable, Equatable {
     /// The accounts that may use the queue, sorted; empty means all accounts.
     package var accounts: [AccountID] = []
     /// The accounts that still had jobs in the queue when they lost access to it, sorted.
-    ///
-    /// Stored since state format 11.
-    package var formerAccounts: [AccountID]?
+    @OmitEmpty package var formerAccounts: [AccountID] = []
     /// Whether jobs that specify no queue go to this queue.
     package var isDefault = false
     /// Whether the queue accepts jobs but starts none.

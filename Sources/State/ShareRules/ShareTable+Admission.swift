@@ -15,7 +15,7 @@ extension ShareTable {
     ) throws(Refusal) -> JobSpecification {
         var options = specification.scheduling
         try check(priority: options.priority, timeLimit: options.timeLimit)
-        if before == nil { try licences.admit(specification.resources.licences ?? []) }
+        if before == nil { try licences.admit(specification.resources.licences) }
         let isNewAccount = before == nil || before?.account != options.account
         if isNewAccount {
             options.account = try chooseAccount(

@@ -18,12 +18,12 @@ extension ShareTable {
     private static let courseLimit = 128
 
     /// The exercises and lessons of an account; nil if its teachers have set none.
-    package func course(_ name: AccountID) -> Course? { courses?.first { $0.account == name } }
+    package func course(_ name: AccountID) -> Course? { courses.first { $0.account == name } }
 
     /// A copy without the exercises and lessons, which only full replicas need.
     package var withoutCourses: ShareTable {
         var table = self
-        table.courses = nil
+        table.courses = []
         return table
     }
 
@@ -36,7 +36,7 @@ extension ShareTable {
                     + "with `godwit account set NAME --add-teacher USER`."
             )
         }
-        let others = (courses ?? []).filter { $0.account != course.account }
+        let others = courses.filter { $0.account != course.account }
         guard others.count < Self.courseLimit else {
             throw Refusal(.exhausted, "There are \(Self.courseLimit) courses. Remove one with `godwit course remove`.")
         }
@@ -47,7 +47,7 @@ extension ShareTable {
 
     /// Deletes the exercises and lessons of an account, if it has any.
     mutating func removeCourse(_ name: AccountID) {
-        let others = (courses ?? []).filter { $0.account != name }
-        courses = others.isEmpty ? nil : others
+        let others = courses.filter { $0.account != name }
+        courses = others
     }
 }

@@ -13,12 +13,10 @@ package struct ShareTable: Sendable, Codable, Equatable {
     ///
     /// They are kept independently of the node's record.
     private var labels: [String: [Label]] = [:]
-    /// Nil while there are no licences; stored since state format 11.
+    /// Nil while there are no licences.
     private var licenceTable: LicenceTable?
-    /// The exercises and lessons of accounts, sorted by account; nil while there are none.
-    ///
-    /// Stored since state format 11.
-    package internal(set) var courses: [Course]?
+    /// The exercises and lessons of accounts, sorted by account.
+    @OmitEmpty package internal(set) var courses: [Course] = []
 
     package init() {}
 

@@ -3,8 +3,7 @@ import StateCore
 
 /// A site's settings for placement and data residency.
 ///
-/// In a ``SiteChange``, nil leaves a value unchanged. In a ``SiteRecord``, nil means the default. Stored since state
-/// format 10.
+/// In a ``SiteChange``, nil leaves a value unchanged. In a ``SiteRecord``, nil means the default.
 package struct SitePolicy: Sendable, Codable, Equatable {
     /// The site's placement preference, from -100 to 100.
     ///

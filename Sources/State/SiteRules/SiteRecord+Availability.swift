@@ -12,7 +12,7 @@ extension SiteRecord {
 
     /// The fraction of the last seven days in which the site was reachable, from 0 to 1.
     package func availability(at now: Timestamp) -> Double {
-        var recentOutages = outages ?? []
+        var recentOutages = outages
         if let cutOffSince { recentOutages.append(SiteOutage(end: now, duration: now - cutOffSince)) }
         var downtime = Duration.zero
         for outage in recentOutages {
@@ -23,7 +23,7 @@ extension SiteRecord {
     }
 
     mutating func addOutage(from start: Timestamp, to end: Timestamp) {
-        var recentOutages = (outages ?? []).filter { end - $0.end < Self.availabilityWindow }
+        var recentOutages = outages.filter { end - $0.end < Self.availabilityWindow }
         recentOutages.append(SiteOutage(end: end, duration: max(.zero, end - start)))
         // If the list is too long, merge two consecutive outages. A merged outage expires with the later of the two, so
         // choose outages that are close in time.

@@ -11,9 +11,7 @@ package struct SiteRecord: Sendable, Codable, Equatable {
     /// The placement and data residency settings; nil if all have their defaults.
     package internal(set) var policy: SitePolicy?
     /// Recent outages, oldest first.
-    ///
-    /// Stored since state format 10.
-    var outages: [SiteOutage]?
+    @OmitEmpty var outages: [SiteOutage] = []
 }
 
 /// A timeout that changes in two phases, because the nodes learn of a new value at different times.

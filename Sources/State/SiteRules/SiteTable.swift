@@ -21,7 +21,7 @@ package struct SiteTable: Sendable, Codable, Equatable {
     ///
     /// Jobs submitted since then prefer to have a checkpoint copy at another site.
     ///
-    /// Stored since state format 8. Earlier releases kept copies at the job's own site, and did not record whether the
+    /// Earlier releases kept copies at the job's own site, and did not record whether the
     /// job had asked for that.
     package private(set) var firstJoined: Timestamp?
 

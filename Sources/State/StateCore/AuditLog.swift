@@ -14,12 +14,8 @@ package struct AuditEntry: Sendable, Codable, Equatable {
     /// The object of a user's request.
     package var subject: AuditSubject?
     /// The machine-readable form of the event.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package var reason: Reason?
     /// The typed action, object and account; nil for events that have no ``Activity/Action``.
-    ///
-    /// Stored since state format 11.
     @BoxedOptional package var activity: Activity?
 
     /// The code by which searches find the entry.

@@ -6,6 +6,8 @@ package enum StateVersion {
     package static let newest = 12
     /// The state format of the last release, whose agents can be in one cluster with this program.
     package static let lastRelease = 11
+    /// The first state format whose snapshots store equal job specifications once.
+    package static let firstWithJobBatches = 12
     /// The first state format in which a single node that has registered raises the format by a command.
     package static let firstRaisedWithNode = 9
     /// The first version that supported more than one node.
@@ -16,7 +18,8 @@ package enum StateVersion {
 
 /// The commands of one subsystem: an enum whose cases are stored under their own names.
 ///
-/// The names of cases and of their payloads' fields are part of the stored form; a new field must be optional.
+/// The names of cases and of their payloads' fields are part of the stored form; a new field of a struct is
+/// `@OmitEmpty` or optional.
 package protocol SubsystemCommand: Sendable, Codable, Equatable {
     /// The names of the cases, which are unique across all subsystems.
     associatedtype CodingKeys: CodingKey, CaseIterable

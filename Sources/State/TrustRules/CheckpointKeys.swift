@@ -14,8 +14,8 @@ package struct CheckpointKey: Sendable, Codable, Equatable {
     package var time: Timestamp
     /// The secret, encrypted for each voter; nil while the state has it in plaintext.
     package var shares: [KeyShare]?
-    /// Whether each job uses its own key that is derived from this one; nil means false, as before version 8.
-    package var isPerJob: Bool?
+    /// Whether each job uses its own key that is derived from this one.
+    @OmitEmpty package var isPerJob = false
 
     /// Does not validate the values; `apply(_:)` does.
     package init(number: UInt64, secret: SecretBytes, gossipKey: UInt16, time: Timestamp) {

@@ -22,7 +22,7 @@ package enum InvitationCommand: SubsystemCommand {
     package var requiredVersion: Int {
         guard case .createInvitation(let invitation) = self else { return 10 }
         if case .user(_, "call") = invitation.grant { return 11 }
-        return invitation.origins == nil ? 10 : 11
+        return invitation.origins.isEmpty ? 10 : 11
     }
 
     package var time: Timestamp? {
@@ -80,8 +80,8 @@ package struct Invitation: Sendable, Codable, Equatable {
     package fileprivate(set) var isRevoked = false
     /// The names of the tokens, certificate and CA with which the invitation was created.
     ///
-    /// Revoking any of them revokes the invitation. Stored since state format 11.
-    package var origins: [String]?
+    /// Revoking any of them revokes the invitation.
+    @OmitEmpty package var origins: [String] = []
 
     /// Does not validate the values; the table does.
     package init(
@@ -224,7 +224,7 @@ package struct InvitationTable: Sendable, Codable, Equatable {
 
     /// Revokes all invitations that were created with this credential and still have uses left.
     package mutating func revoke(madeWith origin: String) {
-        for (index, invitation) in all.enumerated() where invitation.origins?.contains(origin) == true {
+        for (index, invitation) in all.enumerated() where invitation.origins.contains(origin) {
             if invitation.uses.count < invitation.useLimit { all[index].isRevoked = true }
         }
     }

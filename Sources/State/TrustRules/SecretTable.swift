@@ -93,7 +93,7 @@ package struct SecretTable: Sendable, Codable, Equatable {
         audit: inout AuditLog
     ) throws(Refusal) -> Acceptance {
         func requireKey(of secret: StoredSecret) throws(Refusal) {
-            guard keys.all.contains(where: { $0.number == secret.key && $0.isPerJob == true }) else {
+            guard keys.all.contains(where: { $0.number == secret.key && $0.isPerJob }) else {
                 throw Refusal(.stale, "Checkpoint key \(secret.key) cannot encrypt secrets; try again.")
             }
         }

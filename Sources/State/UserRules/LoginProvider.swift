@@ -22,7 +22,7 @@ package struct GroupMapping: Sendable, Codable, Equatable {
 
     /// A value of the provider's groups claim, which must match exactly, or else the name that ``kind`` gives.
     package var group: String
-    /// Nil if the mapping matches the groups claim; stored since state format 11.
+    /// Nil if the mapping matches the groups claim.
     package var kind: Kind?
     package var role: UserRole
     /// Members of the group are members of this account.
@@ -72,7 +72,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package var issuer: String
     /// The cluster's name at the provider, and the audience of ID tokens.
     package var clientID: String
-    /// Nil for a public client; stored since state format 11.
+    /// Nil for a public client.
     package var clientSecret: ClientSecret?
     /// The scopes that are requested in addition to `openid`.
     package var scopes = ["profile", "email"]
@@ -82,8 +82,8 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     package var allowsDeviceFlow = true
     /// The loopback port that the provider allows in a redirect address; 0 when it allows any.
     package var redirectPort = 0
-    /// Whether the redirect address has `localhost` in place of `127.0.0.1`; stored since state format 11.
-    package var redirectsToLocalhost: Bool?
+    /// Whether the redirect address has `localhost` in place of `127.0.0.1`.
+    @OmitEmpty package var redirectsToLocalhost = false
     /// Whether groups are read from the userinfo endpoint instead of the ID token.
     package var usesUserinfo = false
     /// The claim that lists a person's groups.
@@ -111,7 +111,7 @@ package struct LoginProvider: Sendable, Codable, Equatable {
     }
 
     var requiredVersion: Int {
-        clientSecret != nil || redirectsToLocalhost != nil || mappings.contains { $0.kind != nil || $0.role == .call }
+        clientSecret != nil || redirectsToLocalhost || mappings.contains { $0.kind != nil || $0.role == .call }
             ? 11 : 10
     }
 

@@ -45,7 +45,7 @@ package enum UserCommand: SubsystemCommand {
 
     package var requiredVersion: Int {
         switch self {
-        case .createKey(let key): key.makerSeesAll == nil && key.isRenewable == nil && key.role != .call ? 10 : 11
+        case .createKey(let key): key.makerSeesAll == nil && !key.isRenewable && key.role != .call ? 10 : 11
         case .setLoginProvider(let provider, _, _): provider.requiredVersion
         case .transferData, .removeUser, .recordRequests, .renewKey: 11
         default: 10

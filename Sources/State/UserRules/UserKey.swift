@@ -3,7 +3,6 @@ package import ClusterModel
 /// The stored name of a set of permissions.
 package enum UserRole: String, Sendable, Codable, CaseIterable {
     case read, submit, admin
-    /// Stored since state format 11.
     case call
 
     /// The highest role that any of these mappings grants; nil if there are no mappings.
@@ -83,17 +82,11 @@ package struct UserKey: Sendable, Codable, Equatable {
     /// The credentials that created this key, directly or through other keys.
     package var origins: [Origin] = []
     /// For a read-only token or link, whether the credential that created it could see all users' work.
-    ///
-    /// Stored since state format 11.
     package var makerSeesAll: Bool?
     /// When the certificate or login from which this key derives was issued.
-    ///
-    /// Stored since state format 11.
     package var authenticated: Timestamp?
     /// Whether the holder may extend this token beyond the certificate that created it.
-    ///
-    /// Stored since state format 11.
-    package var isRenewable: Bool?
+    @OmitEmpty package var isRenewable = false
 
     /// Does not validate the values; the table does.
     package init(hash: String, kind: Kind, user: UserID, role: UserRole, created: Timestamp, expires: Timestamp) {
@@ -110,7 +103,7 @@ package struct UserKey: Sendable, Codable, Equatable {
 
     /// Whether a renewal would gain at least a day, which limits each token to one log entry a day.
     package func isDueForRenewal(at time: Timestamp) -> Bool {
-        isRenewable == true && expires + .seconds(86_400) <= time + Self.lifetimeLimit
+        isRenewable && expires + .seconds(86_400) <= time + Self.lifetimeLimit
     }
 
     /// The ID of the key with a hash.

@@ -15,12 +15,12 @@ package struct UserRecord: Sendable, Codable, Equatable {
     package var heldSchedules: [JobID] = []
     /// When the user's identity was revoked.
     ///
-    /// Jobs submitted before then are locked until the user is enabled again. Stored since state format 11.
+    /// Jobs submitted before then are locked until the user is enabled again.
     package var revoked: Timestamp?
     /// Whether the user was removed.
     ///
-    /// The record remains only to block that person's logins and to reserve the name. Stored since state format 11.
-    package var isRemoved: Bool?
+    /// The record remains only to block that person's logins and to reserve the name.
+    @OmitEmpty package var isRemoved = false
 
     package init(name: UserID) { self.name = name }
 

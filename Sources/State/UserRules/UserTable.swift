@@ -34,8 +34,6 @@ package struct UserTable: Sendable, Codable, Equatable {
     /// The hashes of ID tokens that were used, until they expire.
     private var usedTokens: [String: Timestamp] = [:]
     /// The most recently removed CA, kept to refuse requests that were authenticated just before its removal.
-    ///
-    /// Stored since state format 11.
     package var removedAuthority: RemovedUserAuthority?
 
     package init() {}
@@ -285,7 +283,7 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     /// Extends a renewable token and returns it; nil if no renewal is due.
     package mutating func renew(_ id: String, at time: Timestamp) throws(Refusal) -> UserKey? {
-        guard var key = keys[id], key.isRenewable == true, time < key.expires else {
+        guard var key = keys[id], key.isRenewable, time < key.expires else {
             throw Refusal(.conflict, "Token \(id) cannot be renewed. Ask an administrator for a new invitation.")
         }
         guard key.isDueForRenewal(at: time) else { return nil }
@@ -297,8 +295,8 @@ package struct UserTable: Sendable, Codable, Equatable {
 
     /// Lets a user's tokens end on time if they permit more than the role that the user has now been invited with.
     package mutating func endRenewals(of user: UserID, exceeding role: UserRole) {
-        for (id, key) in keys where key.user == user && key.isRenewable == true {
-            if !role.permissions.isSuperset(of: key.role.permissions) { keys[id]?.isRenewable = nil }
+        for (id, key) in keys where key.user == user && key.isRenewable {
+            if !role.permissions.isSuperset(of: key.role.permissions) { keys[id]?.isRenewable = false }
         }
     }
 

@@ -56,7 +56,7 @@ struct InvitationHandler: Sendable {
                         + "For another role, run `godwit invite revoke \(id)`, and invite the user with --role."
                 )
             }
-            if invitation.origins == nil, credential?.origins.contains(where: \.isToken) == true {
+            if invitation.origins.isEmpty, credential?.origins.contains(where: \.isToken) == true {
                 reply.warnings.append(
                     "Not all nodes are upgraded, so revoking your token will not end this invitation."
                 )

@@ -69,7 +69,7 @@ extension CheckpointReplicator {
     private func reportMissing(_ keysOnDisk: Set<Key>, _ state: ClusterState) async {
         var candidates: Set<Key> = []
         for job in state.jobs(in: .checkpointed) {
-            for entry in job.catalog
+            for entry in job.checkpoints.catalog
             where entry.state == .complete && entry.copies != nil && entry.holders.contains(node) {
                 let key = Key(job: job.id, generation: entry.generation)
                 if !keysOnDisk.contains(key) { candidates.insert(key) }

@@ -47,7 +47,7 @@ extension CheckpointReplicator {
 
     func recordJobNames(of changed: [JobID], in state: ClusterState) async {
         let jobsWithCopies = changed.compactMap { state.job($0) }.filter {
-            $0.catalog.contains { $0.holders.contains(node) }
+            $0.checkpoints.catalog.contains { $0.holders.contains(node) }
         }
         guard !jobsWithCopies.isEmpty else { return }
         do { try await unknownJobs.recordJobNames(of: jobsWithCopies) } catch { logSaveFailure(error) }

@@ -163,7 +163,7 @@ package actor CheckpointReplicator: CopySource, Service {
         let state = await replica.state
         let concernsThisNode = changed.contains { id in
             fetches.keys.contains { $0.job == id }
-                || state.job(id)?.catalog.contains { $0.wantedCopies.contains(node) } == true
+                || state.job(id)?.checkpoints.catalog.contains { $0.wantedCopies.contains(node) } == true
         }
         if concernsThisNode { await reconcile() }
         await recordJobNames(of: changed, in: state)
@@ -174,7 +174,7 @@ package actor CheckpointReplicator: CopySource, Service {
         let state = await replica.state
         var assignedCopies: [(job: JobRecord, entry: CatalogEntry)] = []
         for job in state.jobs(in: .checkpointOn(node)) {
-            for entry in job.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
+            for entry in job.checkpoints.catalog where entry.state == .complete && entry.wantedCopies.contains(node) {
                 assignedCopies.append((job, entry))
             }
         }
@@ -452,5 +452,5 @@ extension ClusterState {
 }
 
 extension JobRecord {
-    fileprivate var awaitsCopies: Bool { catalog.contains { !$0.wantedCopies.isEmpty } }
+    fileprivate var awaitsCopies: Bool { checkpoints.catalog.contains { !$0.wantedCopies.isEmpty } }
 }

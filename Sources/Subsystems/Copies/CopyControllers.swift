@@ -69,5 +69,7 @@ extension ClusterState {
     package var keepsCopies: Bool { !isSingleNode || keyring != nil }
 
     /// Whether one of these jobs has a checkpoint.
-    package func hasCheckpoints(ofAny jobs: [JobID]) -> Bool { jobs.contains { job($0)?.catalog.isEmpty == false } }
+    package func hasCheckpoints(ofAny jobs: [JobID]) -> Bool {
+        jobs.contains { job($0)?.checkpoints.catalog.isEmpty == false }
+    }
 }

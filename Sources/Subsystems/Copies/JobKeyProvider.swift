@@ -28,7 +28,7 @@ struct JobKeyProvider: Sendable {
         }
         await refresh()
         guard let key else { return try await body() }
-        let jobKey = CheckpointKeychain.Key(number: key.number, bytes: key.secret.bytes, isPerJob: key.isPerJob == true)
+        let jobKey = CheckpointKeychain.Key(number: key.number, bytes: key.secret.bytes, isPerJob: key.isPerJob)
         return try await keychain.withTemporaryKey(jobKey, for: job, body)
     }
 }

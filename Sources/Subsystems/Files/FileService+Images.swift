@@ -204,7 +204,7 @@ extension FileService {
     static func maySupplyImage(_ other: NodeRecord, to job: JobSpecification) -> Bool {
         let hasNoPrivateData =
             job.environment.isEmpty && job.mounts.isEmpty && job.container.nonDefaultCapabilities.isEmpty
-            && job.files.inputs == nil && job.files.secrets == nil && !job.files.hasOutput && !job.needsHostAccess
+            && job.files.inputs.isEmpty && job.files.secrets.isEmpty && !job.files.hasOutput && !job.needsHostAccess
         let hasOneContainer = job.steps == nil && !job.hasExtraContainers
         return hasNoPrivateData && job.volumes.isEmpty && !job.usesDatasets && hasOneContainer
             || UnschedulableReason.violatedConstraint(of: job, on: other) == nil

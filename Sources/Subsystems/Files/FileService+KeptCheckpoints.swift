@@ -23,7 +23,7 @@ extension FileService {
         let removed = state.trash.removedCheckpoints
         let named = state.jobs(in: .keepingCheckpoint).lazy
             .filter { !$0.isInTrash && !$0.hasCheckpoint(removedAt: removed[$0.id]) }
-            .filter { $0.catalog.contains(where: \.isPresent) }
+            .filter { $0.checkpoints.catalog.contains(where: \.isPresent) }
             .filter { $0.role != .member && ($0.submitter == user || call.peer.right == .admin && !request.all) }
             .map { (job: $0, description: WireKeptOutput(checkpointOf: $0)) }
             .filter { $0.description.isNamed(numbered ?? request.job) }
@@ -36,7 +36,7 @@ extension FileService {
         for job in jobs {
             // Read the record again, since the job may have been continued meanwhile.
             guard let job = await replica.state.job(job.id), job.keepsCheckpoint else { continue }
-            let removals = job.catalog.filter(\.isPresent).map {
+            let removals = job.checkpoints.catalog.filter(\.isPresent).map {
                 CheckpointRemoval(job: job.id, generation: $0.generation, isForced: true, by: user, time: now())
             }
             let outcomes = try await replica.propose(removals.map { .checkpoint(.removeCheckpoint($0)) })
@@ -47,7 +47,7 @@ extension FileService {
 
 extension WireKeptOutput {
     init(checkpointOf record: JobRecord) {
-        let entries = record.catalog.filter(\.isPresent)
+        let entries = record.checkpoints.catalog.filter(\.isPresent)
         self.init()
         id = record.id.rawValue
         job = record.id.rawValue

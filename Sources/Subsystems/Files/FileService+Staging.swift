@@ -68,7 +68,7 @@ extension FileService {
     /// Checks that each folder and bucket of `stageOut` is writable, so that the job does not fail after hours of work.
     func probeStageOut(of job: JobRecord) async throws {
         var seen: Set<String> = []
-        for output in job.specification.files.stageOut ?? [] {
+        for output in job.specification.files.stageOut {
             switch output.destination {
             case .node(let path) where seen.insert(FileSystem.parent(of: path)).inserted:
                 try await requireNodeFiles().userFiles.stageOut(
@@ -92,10 +92,10 @@ extension FileService {
         for id: JobID
     ) async throws -> StagingReport {
         let job = try await record(id)
-        var outputs = job.specification.files.stageOut ?? []
+        var outputs = job.specification.files.stageOut
         if outputs.contains(where: { if case .url(_, _?) = $0.destination { true } else { false } }) {
             outputs =
-                try await retryingDuringElections { try await secrets.specification(of: job) }.files.stageOut ?? []
+                try await retryingDuringElections { try await secrets.specification(of: job) }.files.stageOut
         }
         let names = Set(outputs.compactMap(\.login)).sorted()
         let logins =

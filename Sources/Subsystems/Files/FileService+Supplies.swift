@@ -88,7 +88,7 @@ extension FileService: JobSupplier {
         var environment = environment
         var secretFiles = [ContainerFile]()
         let isMain = container == nil
-        let uses = (job.specification.files.secrets ?? []).filter { $0.container == container }
+        let uses = job.specification.files.secrets.filter { $0.container == container }
         let names = uses.map(\.name) + [isMain ? job.specification.files.output?.login : nil].compactMap(\.self)
         let values = names.isEmpty ? [:] : try await secrets.secrets(names, of: job)
         for use in uses {
@@ -196,12 +196,12 @@ extension FileService: JobSupplier {
 
     /// Returns a job's inputs, decrypting their inline texts and URL queries only if some content is not cached.
     private func inputs(of job: JobRecord, where isWanted: (InputFile) -> Bool) async throws -> [InputFile] {
-        let storedInputs = (job.specification.files.inputs ?? []).filter(isWanted)
+        let storedInputs = job.specification.files.inputs.filter(isWanted)
         let hasUncachedInput = storedInputs.contains { input in
             input.sensitiveField != nil && input.digest.map { store.entry($0, of: job.submitter).hasContent } != true
         }
         guard job.hasEncryptedFields, hasUncachedInput else { return storedInputs }
-        return (try await secrets.specification(of: job).files.inputs ?? []).filter(isWanted)
+        return try await secrets.specification(of: job).files.inputs.filter(isWanted)
     }
 
     func secret(_ name: String, of job: JobRecord) async throws -> [UInt8] {
@@ -243,8 +243,8 @@ extension FileService: JobSupplier {
             var path = entry.contentPath
             if input.unpacks { path = try await store.unpacked(entry) }
             if input.isExecutable { path = try await store.executable(entry) }
-            if input.isReadOnly == true { return ContainerFile(.mounted(path), at: input.target) }
-            if input.goesIntoVolume == true {
+            if input.isReadOnly { return ContainerFile(.mounted(path), at: input.target) }
+            if input.goesIntoVolume {
                 guard input.unpacks else { throw FileProblem("`files.intoVolume` needs a folder; name one in `from`") }
                 return ContainerFile(.merged(path), at: input.target)
             }

@@ -52,7 +52,7 @@ extension NodeController {
             }
         }
         for record in state.jobs(in: .checkpointed) {
-            for entry in record.catalog where entry.state == .complete && entry.holders.contains(node) {
+            for entry in record.checkpoints.catalog where entry.state == .complete && entry.holders.contains(node) {
                 let onDisk = stored.first { $0.job == record.id && $0.generation == entry.generation }
                 // A checkpoint that cannot be read now is checked when it is needed.
                 if onDisk?.isUnread == true { continue }

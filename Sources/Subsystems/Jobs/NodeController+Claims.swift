@@ -71,7 +71,7 @@ extension NodeController {
     func beginIfFits(_ record: JobRecord, _ state: ClusterState) {
         guard mayStartContainers, !record.isOnHold, record.assignedNode == node else { return }
         let moment = now()
-        if let notBefore = record.notBefore, moment < notBefore { return }
+        if let notBefore = record.attempts.notBefore, moment < notBefore { return }
         if let blocker = blocker(toBeginning: record, state) {
             // An ended container frees its resources in a moment, so that wait is not worth a write.
             let isFreeSoon = containers.contains {

@@ -49,7 +49,8 @@ extension NodeController {
         if pendingQuarantines.contains(record.id) { return true }
         guard record.state == .queued else { return false }
         if let parent = record.parent, pendingQuarantines.contains(parent) { return true }
-        return record.hold != nil && (record.isQuarantined || record.parent.flatMap(state.job)?.isQuarantined == true)
+        return record.blockers.hold != nil
+            && (record.isQuarantined || record.parent.flatMap(state.job)?.isQuarantined == true)
     }
 
     /// After a crash, runs the CPU policy for each job separately, so that the next crash can be attributed to one job.
@@ -68,7 +69,7 @@ extension ClusterState {
     /// Names the jobs that are held because an agent crashed on them.
     package var crashProblems: [Problem] {
         jobs(in: .quarantined).prefix(20).map { job in
-            let node = job.hold?.crashedNode
+            let node = job.blockers.hold?.crashedNode
             return Problem(
                 Reason(.agentCrashed, node: node, job: job.id),
                 message: "Job '\(job.specification.name)' of \(job.submitter) is held, because the agent of node "

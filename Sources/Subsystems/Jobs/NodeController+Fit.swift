@@ -35,7 +35,7 @@ extension NodeController {
         // The default is 1 vCPU, which says nothing about the job's needs.
         guard isRequired || requestedCPUs > 1 else { return nil }
         var unsizedJob = job
-        unsizedJob.container.requiresCPUs = nil
+        unsizedJob.container.requiresCPUs = false
         unsizedJob.gang = nil
         let eligibleNodes = state.nodes.lazy.filter { [unsizedJob] in
             $0.state.isLive && UnschedulableReason.violatedConstraint(of: unsizedJob, on: $0) == nil

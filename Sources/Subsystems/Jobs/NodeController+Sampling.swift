@@ -44,7 +44,9 @@ extension NodeController {
             guard runner?.operation == nil,
                 CurrentJob.$id.withValue(record.id, operation: { runner?.checkpointIfDue(record, at: moment) }) != true
             else { continue }
-            if record.state == .queued || (runner?.container == nil && record.node == node) || record.migration != nil {
+            if record.state == .queued || (runner?.container == nil && record.node == node)
+                || record.migrations.current != nil
+            {
                 pending.append(record.id)
             }
         }
@@ -112,13 +114,13 @@ extension NodeController {
         view.cpuLimit = record.cpuLimit
         view.pinnedAllocation = record.fixedAllocation
         let isFixed = !record.role.hasOwnLifecycle || record.specification.resources.gpuOptions.runTime != nil
-        if isFixed { view.isMember = record.pinnedAllocation == nil }
+        if isFixed { view.isMember = record.resources.pinnedAllocation == nil }
         // The deadline belongs to the gang, and not to its members.
         if !record.role.hasOwnLifecycle {
             view.objective = nil
             view.unestimatedFrame = nil
         }
-        if record.fixedAllocation != record.pinnedAllocation, !isFixed { view.isHeldForArray = true }
+        if record.fixedAllocation != record.resources.pinnedAllocation, !isFixed { view.isHeldForArray = true }
         view.guarantee = state.guarantee(of: record)
         view.isStarting = record.instance.map { $0.readySince == nil && $0.retirement == nil }
         view.isUnadmitted = record.admission.map {
@@ -127,18 +129,18 @@ extension NodeController {
         view.started = record.firstStarted
         let runner = runners[record.id]
         view.width = runner?.usableVCPUs
-        view.consumed = runner?.consumedCPUTime(record) ?? record.ledger.total
+        view.consumed = runner?.consumedCPUTime(record) ?? record.progress.ledger.total
         if record.specification.objective != nil {
             view.progress = runner?.progress(record)
             view.runTime = record.runTime(at: now())
         }
-        view.completedIterations = record.completedIterations
-        view.iterations = record.measuredIterations.map {
+        view.completedIterations = record.progress.completedIterations
+        view.iterations = record.progress.measuredIterations.map {
             MeasuredIteration(duration: $0.duration, vcpus: $0.vcpus, consumed: $0.consumed)
         }
         if record.specification.kind == .iterative, let started = record.incarnationStarted {
             view.iterationStarted = started
-            view.iterationConsumed = max(.zero, view.consumed - record.iterationBase)
+            view.iterationConsumed = max(.zero, view.consumed - record.progress.iterationBase)
         }
         guard let status = runner?.container, status.exit == nil else {
             // A container that is being created will need its share within milliseconds.
@@ -150,7 +152,7 @@ extension NodeController {
             !status.isFrozen && !status.isPaused && status.leaseExpiredAt == nil
             && (record.state == .running || record.state == .checkpointing)
         // The usage of a job that is frozen until it gets more memory says nothing about its speed.
-        view.recentUsage = record.memoryShortage == nil ? status.usage : nil
+        view.recentUsage = record.resources.memoryShortage == nil ? status.usage : nil
         view.cpuPressure = status.cpuPressure
         view.allocation = status.allocation > .zero ? status.allocation : nil
         return view
@@ -202,7 +204,7 @@ extension NodeController {
             CurrentJob.$id.withValue(record.id) {
                 runner(for: record.id).apply(allocation, to: record, decidedAt: began)
             }
-            let hasChanged = abs(allocation.allocation.rawValue - record.allocation.rawValue) >= 0.05
+            let hasChanged = abs(allocation.allocation.rawValue - record.resources.allocation.rawValue) >= 0.05
             // Any node may report a missed deadline, and the state records it once.
             let isReportedHere = isReporter(of: record)
             let decisions = allocation.decisions.filter { isReportedHere || $0.kind == .deadlineMissed }
@@ -216,7 +218,7 @@ extension NodeController {
                     AllocationChange(job: record.id, allocation: allocation.allocation, decision: decision)
                 )
             }
-            let isFirstAllocationDue = isHistoryDue && record.allocation == .zero
+            let isFirstAllocationDue = isHistoryDue && record.resources.allocation == .zero
             if isReportedHere, decisions.isEmpty, hasChanged, logsLedgers || isFirstAllocationDue {
                 changes.append(AllocationChange(job: record.id, allocation: allocation.allocation))
             }

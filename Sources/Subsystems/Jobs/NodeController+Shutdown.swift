@@ -56,7 +56,7 @@ extension NodeController {
 
     /// Whether a job's newest checkpoint is on this node alone, although another node could have a copy.
     private func awaitsCopies(_ job: JobID, _ state: ClusterState) -> Bool {
-        guard let record = state.job(job), let entry = record.newestGoodCheckpoint, entry.holders == [node],
+        guard let record = state.job(job), let entry = record.checkpoints.newestGood, entry.holders == [node],
             entry.seal != nil
         else { return false }
         // The leader chooses the nodes that get copies a moment after the checkpoint is recorded.

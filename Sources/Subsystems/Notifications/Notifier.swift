@@ -61,7 +61,7 @@ package struct Notifier: Sendable {
 
     private func headline(of job: JobRecord) -> String {
         "Job \(job.specification.name) \(job.state == .cancelled ? "was cancelled" : "has \(job.state.rawValue)")"
-            + (job.fileWarnings == nil || job.isInDoubt ? "" : " with a warning")
+            + (job.result.fileWarnings.isEmpty || job.isInDoubt ? "" : " with a warning")
     }
 
     private func sendWebhook(_ url: String, about job: JobRecord, key: String) async -> Outcome {
@@ -71,7 +71,7 @@ package struct Notifier: Sendable {
             user: job.submitter.rawValue,
             state: job.state.rawValue,
             text: NotificationText.forChat("\(headline(of: job)). \(job.message)"),
-            metDeadline: job.metDeadline,
+            metDeadline: job.progress.metDeadline,
             submittedUnixSeconds: job.submitted.seconds,
             endedUnixSeconds: job.ended?.seconds ?? 0
         )

@@ -128,11 +128,15 @@ struct EncryptionPlan: Sendable {
                 state.encryptsSecrets && !job.hasEncryptedFields ? job.specification.sensitiveFields : []
             if Self.isTooLong(values + fields) { fields = [] }
             guard !fields.isEmpty || !values.isEmpty && job.sealedEnvironment?.key != key.number else { continue }
-            let encrypted = try key.encrypt(
+            var encrypted = try key.encrypt(
                 values + fields,
                 of: job.id,
                 hasSensitiveFields: job.hasEncryptedFields || !fields.isEmpty
             )
+            if state.hasNewestFormat {
+                encrypted.layout =
+                    fields.isEmpty ? job.sealedEnvironment?.layout ?? [] : job.specification.sensitiveLayout
+            }
             byteCount += encrypted.box.utf8.count
             commands.append(.sealEnvironment(job: job.id, environment: encrypted))
         }

@@ -2,7 +2,7 @@ import JobModel
 
 /// The values of a job that are encrypted in the replicated state.
 ///
-/// They are stored as one list without names, so reading them needs the job's specification.
+/// They are stored as one list. The specification names the variables, and `SealedEnvironment.layout` the rest.
 struct JobSecrets {
     /// The values of the environment variables, in the specification's order.
     var environment: [String]

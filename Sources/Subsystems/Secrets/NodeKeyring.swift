@@ -80,7 +80,7 @@ package struct NodeKeyring: Sendable {
         let numbers = Set(undecryptable.map(\.number))
         let names = state.jobs(in: .live).filter { job in
             !numbers.isDisjoint(
-                with: [job.sealedEnvironment?.key, job.newestGoodCheckpoint?.seal?.key].compactMap(\.self)
+                with: [job.sealedEnvironment?.key, job.checkpoints.newestGood?.seal?.key].compactMap(\.self)
             )
         }.map(\.specification.name)
         guard !names.isEmpty else { return nil }

@@ -62,7 +62,7 @@ extension SecretManager {
         // Restrict user-owned nodes: a legacy key decrypts every job's checkpoints, and even a per-job key lets the
         // node's owner forge a checkpoint.
         if let owned = state.node(caller), owned.owner != nil,
-            key.isPerJob != true || !owned.mayHoldCheckpoints(of: record)
+            !key.isPerJob || !owned.mayHoldCheckpoints(of: record)
         {
             throw Self.denialError(of: caller)
         }
@@ -122,8 +122,8 @@ extension JobRecord {
     /// A checkpoint from before state format 8 cannot be verified without its key, so nodes that store a copy get the
     /// key too.
     func entitles(_ caller: NodeID, to key: CheckpointKey) -> Bool {
-        if key.isPerJob == true { return runs(on: caller) }
-        return catalog.contains { entry in
+        if key.isPerJob { return runs(on: caller) }
+        return checkpoints.catalog.contains { entry in
             entry.seal?.key == key.number
                 && (runs(on: caller) || entry.holders.contains(caller) || entry.wantedCopies.contains(caller))
         }

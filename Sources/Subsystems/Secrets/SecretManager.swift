@@ -71,6 +71,10 @@ package struct SecretManager: Sendable {
             of: submission.id,
             hasSensitiveFields: !secrets.sensitiveFields.isEmpty
         )
+        // Agents of the last release would drop the names from their copy of the state.
+        if state.hasNewestFormat, !secrets.sensitiveFields.isEmpty {
+            sealed.sealedEnvironment?.layout = submission.specification.sensitiveLayout
+        }
         sealed.specification = submission.specification.withoutValues(
             includingSensitiveFields: !secrets.sensitiveFields.isEmpty
         )
@@ -88,7 +92,7 @@ package struct SecretManager: Sendable {
         var specification = record.specification
         let count = specification.environment.count
         guard secrets.environment.count == count,
-            secrets.sensitiveFields.count == (sealed.hasSensitiveFields ? specification.sensitiveFields.count : 0)
+            specification.setSensitiveFields(secrets.sensitiveFields, layout: sealed.layout(for: record.specification))
         else {
             throw RPCFailure(
                 .internal,
@@ -96,7 +100,6 @@ package struct SecretManager: Sendable {
             )
         }
         for index in 0..<count { specification.environment[index].value = secrets.environment[index] }
-        if sealed.hasSensitiveFields { specification.sensitiveFields = secrets.sensitiveFields }
         return specification
     }
 
@@ -130,7 +133,7 @@ package struct SecretManager: Sendable {
                 state.job(job)?.checkpoint(generation)?.seal.flatMap { state.checkpointKey($0.key) }
             }
         guard var key = known else { return nil }
-        if case .verifying = use, key.isPerJob == true, !keys.canDecrypt(key) { return nil }
+        if case .verifying = use, key.isPerJob, !keys.canDecrypt(key) { return nil }
         key.secret = try await retrying(for: Self.defaultTimeout) { [number = key.number] limit in
             if let secret = try secret(number, of: job, in: await replica.state) { return secret }
             let request = WireCheckpointKeyRequest.with {
@@ -162,7 +165,7 @@ package struct SecretManager: Sendable {
     /// The secret that encrypts a job's checkpoints; nil if this node cannot decrypt the key.
     func secret(_ number: UInt64, of job: JobID, in state: ClusterState) throws -> SecretBytes? {
         guard let key = state.checkpointKey(number), let open = keys.decrypt(key) else { return nil }
-        return key.isPerJob == true ? try open.checkpointSecret(of: job) : open.secret
+        return key.isPerJob ? try open.checkpointSecret(of: job) : open.secret
     }
 
     /// The leader to ask for a key that this node cannot decrypt; throws if this node is the leader.

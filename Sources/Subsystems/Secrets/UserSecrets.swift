@@ -183,7 +183,7 @@ extension ClusterState {
 extension JobRecord {
     /// Whether a node needs the job's secrets and files, because it runs the job or is about to start or receive it.
     package func needsSecretsAndFiles(on other: NodeID) -> Bool {
-        state.mayHaveContainer && (node == other || migration?.destination == other) || lease?.node == other
+        state.mayHaveContainer && (node == other || migrations.current?.destination == other) || lease?.node == other
     }
 }
 

@@ -15,10 +15,10 @@ package final class AddressUses: Sendable {
     }
 
     /// Returns and forgets the addresses; nil if there are none.
-    func take() -> [IPv4Address]? {
+    func take() -> [IPv4Address] {
         addresses.withLock { addresses in
             defer { addresses = [] }
-            return addresses.isEmpty ? nil : addresses.sorted()
+            return addresses.sorted()
         }
     }
 }

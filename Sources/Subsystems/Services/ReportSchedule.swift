@@ -21,7 +21,7 @@ struct ReportSchedule {
         timeSinceDelivery += report.period
         if report.proxy != nil { wasProxyBusy = report.isBusy }
         // Report use at once, because the idle timeout may be shorter than the idle report interval.
-        if report.usedAddresses != nil || report.usage.values.contains(where: { $0.isBusy == true }) { return true }
+        if !report.usedAddresses.isEmpty || report.usage.values.contains(where: { $0.isBusy == true }) { return true }
         return report.isBusy || wasBusy || !report.usage.isEmpty && timeSinceDelivery >= Self.idlePeriods.report
     }
 

@@ -174,7 +174,7 @@ package struct ServiceReporter: Service {
             }
             let state = await loads.replica.state
             report.usage = report.usage.filter { state.job($0.key)?.node == caller }
-            if state.network.member(caller) == nil { report.usedAddresses = nil }
+            if state.network.member(caller) == nil { report.usedAddresses = [] }
             if let traffic = report.proxy, state.node(caller)?.isIngress != true {
                 let called = state.warmFunctionServices
                 report.proxy = traffic.filter { called.contains($0.key) }

@@ -93,7 +93,7 @@ extension LoginProvider {
                 "the client secret belongs to the present issuer, client ID and CA; add --client-secret NAME, or none"
             )
         }
-        if request.hasRedirectsToLocalhost { redirectsToLocalhost = request.redirectsToLocalhost ? true : nil }
+        if request.hasRedirectsToLocalhost { redirectsToLocalhost = request.redirectsToLocalhost }
         if request.hasAllowsDeviceFlow { allowsDeviceFlow = request.allowsDeviceFlow }
         if request.hasRedirectPort { redirectPort = Int(request.redirectPort) }
         if request.hasUsesUserinfo { usesUserinfo = request.usesUserinfo }

@@ -56,7 +56,7 @@ struct TokenHandler: Sendable {
             key.isRenewable = true
         }
         try await store.commit(.createKey(key))
-        if key.isRenewable == true { await createHome(for: key) }
+        if key.isRenewable { await createHome(for: key) }
         return try await store.reply(withKey: key.hash)
     }
 
@@ -81,7 +81,7 @@ struct TokenHandler: Sendable {
         _ = try call.requireUser()
         let hash = try store.callers.certificate(of: call).own.keyHash
         let now = store.now()
-        guard let key = await store.replica.users.key(hash: hash, at: now), key.isRenewable == true else {
+        guard let key = await store.replica.users.key(hash: hash, at: now), key.isRenewable else {
             throw RPCFailure(.conflict, "only the token of an invitation can be renewed; create a new token instead")
         }
         if key.isDueForRenewal(at: now) { try await store.commit(.renewKey(id: key.id, time: now)) }

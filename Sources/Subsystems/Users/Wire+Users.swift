@@ -14,7 +14,7 @@ extension UserKey {
             wire.role = role.rawValue
             wire.createdUnixSeconds = created.seconds
             wire.expiresUnixSeconds = expires.seconds
-            wire.isRenewable = isRenewable == true
+            wire.isRenewable = isRenewable
         }
     }
 }
@@ -37,7 +37,7 @@ extension LoginProvider {
             wire.allowsDeviceFlow = allowsDeviceFlow
             wire.usesUserinfo = usesUserinfo
             wire.usesRelay = clientSecret != nil
-            wire.redirectsToLocalhost = redirectsToLocalhost == true
+            wire.redirectsToLocalhost = redirectsToLocalhost
         }
     }
 

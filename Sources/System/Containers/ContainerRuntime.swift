@@ -87,7 +87,7 @@ package final class ContainerRuntime: Sendable {
         var request = request
         request.suppliedMounts += try request.files.suppliedMounts()
         if request.id.extraParts != nil { return try await startExtraContainer(request) }
-        if request.setup.extraContainers != nil { return try await createMainContainer(request) }
+        if !request.setup.extraContainers.isEmpty { return try await createMainContainer(request) }
         return try await ContainerStart(request, in: self).run()
     }
 

@@ -30,7 +30,7 @@ struct ContainerStart {
     /// A portable container needs no check, because in its user namespace runc has only the Unix user's permissions.
     private var inspected: UnixUser? { bundle.portable == nil ? paths.unixUser : nil }
     private var waitsForAgent: Bool { inspected != nil || request.tracking != nil || hasExtras || main != nil }
-    private var hasExtras: Bool { request.setup.extraContainers != nil }
+    private var hasExtras: Bool { !request.setup.extraContainers.isEmpty }
     /// The main container's disk limit covers all containers of the job.
     private var isolation: ContainerIsolation? { main == nil ? request.isolation : nil }
     private var hasNetworkHook: Bool { specification.makesNetwork && request.network != nil }
@@ -56,7 +56,7 @@ struct ContainerStart {
             unlimited.cpuLimit = nil
             unlimited.memoryLimit = nil
         }
-        if request.setup.extraContainers == nil {
+        if request.setup.extraContainers.isEmpty {
             ownCgroup = group as? Cgroup
         } else {
             ownCgroup = try runtime.jobCgroup(of: request.id).member(ExtraContainer.mainName)
@@ -84,7 +84,7 @@ struct ContainerStart {
             + runtime.configuration.privatePaths
         // A job that runs as its owner's Unix user needs that real UID and is not root. So only other isolated jobs get
         // a user namespace with shifted IDs.
-        if request.setup.isPortable == true {
+        if request.setup.isPortable {
             let hostUser = PortableContainer.hostUser(of: request, unixUser: paths.unixUser)
             bundle.portable = (hostUser, try runtime.portableCRIU())
             map = try runtime.layerMap(root: hostUser)
@@ -144,11 +144,11 @@ struct ContainerStart {
             cgroupPath: group.path,
             stopSignal: InitProcess.stopSignal(of: specification.process.args) ?? request.setup.stopSignal
                 ?? request.image.stopSignal,
-            devices: request.devices.isEmpty && request.setup.devices == nil
+            devices: request.devices.isEmpty && request.setup.devices.isEmpty
                 ? nil : request.devices.map { String($0.number) },
             network: request.network,
             isolation: isolation,
-            extraContainers: request.setup.extraContainers.map { $0.inStartOrder.map(\.name) }
+            extraContainers: request.setup.extraContainers.nilIfEmpty?.inStartOrder.map(\.name)
         )
         // The job may have been cancelled long ago, while a file server blocked one of the steps.
         try Task.checkCancellation()

@@ -108,7 +108,7 @@ package struct StartRequest: Sendable {
     package var sharesUnixUser = false
 
     /// Whether the container is denied the node's network.
-    var isNetworkIsolated: Bool { isolation != nil && setup.usesHostNetwork != true }
+    var isNetworkIsolated: Bool { isolation != nil && !setup.usesHostNetwork }
 
     package init(id: ContainerID, image: PreparedImage) {
         self.id = id

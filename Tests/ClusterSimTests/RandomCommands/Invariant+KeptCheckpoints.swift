@@ -13,7 +13,7 @@ extension Invariant {
                     job.new.state == .failed || job.new.state == .cancelled, job.new.datasets?.denial == nil
                 else { return true }
                 return job.new.keepsCheckpoint
-                    || !old.goodCheckpoints.contains { $0.completedIterations == job.new.completedIterations }
+                    || !old.checkpoints.good.contains { $0.completedIterations == job.new.progress.completedIterations }
                     || step.mayLoseCheckpoint(of: job.new)
             }
         },

@@ -31,7 +31,7 @@ extension Invariant {
         },
         .cluster("only ended jobs without checkpoints leave the state") { step in
             step.acceptance.pruned.allSatisfy {
-                step.before.job($0).map { $0.state.isFinal && $0.catalog.isEmpty } ?? true
+                step.before.job($0).map { $0.state.isFinal && $0.checkpoints.catalog.isEmpty } ?? true
             }
         },
     ]
@@ -49,15 +49,15 @@ extension Invariant {
         },
         .job("a running job has a start") { job, _ in job.state != .running || job.incarnationStarted != nil },
         .job("a start needs a container") { job, _ in job.state.mayHaveContainer || job.incarnationStarted == nil },
-        .job("retries are limited") { job, _ in job.retriesUsed <= job.specification.retries.limit },
-        .job("iterations are limited") { job, _ in job.completedIterations <= job.totalIterations },
+        .job("retries are limited") { job, _ in job.attempts.retriesUsed <= job.specification.retries.limit },
+        .job("iterations are limited") { job, _ in job.progress.completedIterations <= job.totalIterations },
         .job("measurements are in range") { job, _ in
-            job.reportedProgress?.isValid != false && job.peakUsage?.isValid != false
+            job.progress.reported?.isValid != false && job.resources.peakUsage?.isValid != false
         },
         .job("reported progress is not lost work") { job, _ in
-            !job.role.runsOnNode || job.reportedProgress?.latest.cpuTime ?? .zero <= job.ledger.total
+            !job.role.runsOnNode || job.progress.reported?.latest.cpuTime ?? .zero <= job.progress.ledger.total
         },
-        .job("CPU time is not negative") { job, _ in job.ledger.total >= .zero && job.lost >= .zero },
+        .job("CPU time is not negative") { job, _ in job.progress.ledger.total >= .zero && job.progress.lost >= .zero },
     ]
 
     private static let ofChanges: [Self] = [
@@ -72,7 +72,7 @@ extension Invariant {
         .cluster("a node's fault uses no retry and fails no job") { step in
             let declined = step.acceptance.decisions.filter { $0.decision.reason?.code == .mountUnavailable }
             return step.jobs.filter { job in declined.contains { $0.decision.job == job.new.id } }.allSatisfy {
-                $0.new.retriesUsed == $0.old?.retriesUsed && $0.new.state != .failed
+                $0.new.attempts.retriesUsed == $0.old?.attempts.retriesUsed && $0.new.state != .failed
             }
         },
         .cluster("an end is final until a user continues the job") { step in
@@ -83,20 +83,27 @@ extension Invariant {
         },
         .change("only a failed migration returns to an earlier incarnation") { old, new in
             new.incarnation >= old.incarnation
-                || old.state == .migrating && new.incarnation == old.migration?.incarnation
+                || old.state == .migrating && new.incarnation == old.migrations.current?.incarnation
         },
         .change("an incarnation is given once") { old, new in
-            max(new.incarnation, new.lastIncarnation ?? new.incarnation)
-                >= max(old.incarnation, old.lastIncarnation ?? old.incarnation)
+            max(new.incarnation, new.migrations.lastIncarnation ?? new.incarnation)
+                >= max(old.incarnation, old.migrations.lastIncarnation ?? old.incarnation)
         },
-        .change("a generation is given once") { old, new in new.lastGeneration >= old.lastGeneration },
-        .change("no iteration is lost") { old, new in new.completedIterations >= old.completedIterations },
+        .change("a generation is given once") { old, new in
+            new.checkpoints.lastGeneration >= old.checkpoints.lastGeneration
+        },
+        .change("no iteration is lost") { old, new in
+            new.progress.completedIterations >= old.progress.completedIterations
+        },
         .change("CPU time counts as progress or as lost") { old, new in
-            new.ledger.total + new.lost >= old.ledger.total + old.lost || new.state == .suspended
+            new.progress.ledger.total + new.progress.lost >= old.progress.ledger.total + old.progress.lost
+                || new.state == .suspended
         },
         .cluster("a deadline has one outcome until it is updated") { step in
             step.acceptance.decisions.contains { $0.decision.reason?.code.rawValue == "updated" }
-                || step.jobs.allSatisfy { $0.old?.metDeadline == nil || $0.new.metDeadline == $0.old?.metDeadline }
+                || step.jobs.allSatisfy {
+                    $0.old?.progress.metDeadline == nil || $0.new.progress.metDeadline == $0.old?.progress.metDeadline
+                }
         },
     ]
 
@@ -108,10 +115,10 @@ extension Invariant {
             job.assignedNode.map { state.node($0)?.state.isLive == true } ?? true
         },
         .job("a job is migrating exactly after the handover") { job, _ in
-            (job.state == .migrating) == (job.migration?.phase == .handedOver)
+            (job.state == .migrating) == (job.migrations.current?.phase == .handedOver)
         },
         .job("the handover decides which node has the job") { job, _ in
-            guard let migration = job.migration else { return true }
+            guard let migration = job.migrations.current else { return true }
             return job.node == (migration.isHandedOver ? migration.destination : migration.source)
                 && migration.next ?? job.incarnation == job.incarnation
                 && (!migration.isRollback || migration.phase == .handedOver)
@@ -144,21 +151,22 @@ extension Invariant {
     private static let ofCheckpoints: [Self] = [
         .job("a checkpoint is open exactly while it is taken") { job, _ in
             // A gang closes it when all members have stopped.
-            (job.state == .checkpointing) == (job.openCheckpoint != nil) || job.role.isGang && job.state == .stopping
+            (job.state == .checkpointing) == (job.checkpoints.open != nil) || job.role.isGang && job.state == .stopping
         },
-        .job("a restore has a checkpoint") { job, _ in job.state != .restoring || job.resumption != nil },
+        .job("a restore has a checkpoint") { job, _ in job.state != .restoring || job.checkpoints.resumption != nil },
         .job("old generations are retired") { job, _ in
-            job.goodCheckpoints.count <= job.specification.checkpoint.generations + 3
+            job.checkpoints.good.count <= job.specification.checkpoint.generations + 3
         },
         .job("generations rise") { job, _ in
-            let generations = job.catalog.map(\.generation)
-            return generations == Set(generations).sorted() && generations.allSatisfy { $0 <= job.lastGeneration }
+            let generations = job.checkpoints.catalog.map(\.generation)
+            return generations == Set(generations).sorted()
+                && generations.allSatisfy { $0 <= job.checkpoints.lastGeneration }
         },
         .job("no job resumes from a retiring checkpoint") { job, _ in
-            job.resumption.flatMap { job.checkpoint($0.generation) }?.state != .retiring
+            job.checkpoints.resumption.flatMap { job.checkpoint($0.generation) }?.state != .retiring
         },
         .job("a job is assigned where it can get its checkpoint") { job, _ in
-            guard job.state == .queued, let node = job.assignedNode, let resumption = job.resumption else {
+            guard job.state == .queued, let node = job.assignedNode, let resumption = job.checkpoints.resumption else {
                 return true
             }
             return job.checkpoint(resumption.generation).map { $0.holders.contains(node) || $0.seal != nil } ?? false

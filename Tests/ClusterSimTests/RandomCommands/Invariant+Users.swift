@@ -22,7 +22,7 @@ extension Invariant {
             let origin = UserKey.Origin.token(id: String(entry.what.split(separator: " ")[2]))
             return !step.state.users.keys(at: .epoch).contains { $0.origins.contains(origin) }
                 && !step.state.invitations.all.contains {
-                    $0.origins?.contains(origin.name) == true && step.state.condition(of: $0, at: .epoch) == .open
+                    $0.origins.contains(origin.name) && step.state.condition(of: $0, at: .epoch) == .open
                 }
         },
         .cluster("work starts only with its owner's present memberships and grants") { step in

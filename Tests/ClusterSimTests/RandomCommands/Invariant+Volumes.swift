@@ -11,7 +11,8 @@ extension Invariant {
         },
         .cluster("no job waits for a writer that has ended") { step in
             let ended = step.jobs.filter { $0.new.state.isFinal && !$0.new.writtenVolumes.isEmpty }.map(\.new.id)
-            return ended.isEmpty || !step.state.liveJobs.contains { $0.awaitedWriter.map(ended.contains) == true }
+            return ended.isEmpty
+                || !step.state.liveJobs.contains { $0.blockers.awaitedWriter.map(ended.contains) == true }
         },
         .change("a sleeping writer gets its stop signal, or a warning") { old, new in
             guard old.isAsleep, old.specification.hasExclusiveVolume, new.state.isFinal else { return true }
@@ -25,7 +26,7 @@ extension JobRecord {
 
     fileprivate func excludes(_ other: JobRecord) -> Bool {
         specification.volumes.contains { mount in
-            mount.isExclusive == true && other.writtenVolumes.contains(VolumeID(mount.name, of: submitter))
+            mount.isExclusive && other.writtenVolumes.contains(VolumeID(mount.name, of: submitter))
                 && (mount.name != VolumeMount.home || other.parent == parent)
         }
     }

@@ -57,7 +57,7 @@ struct Invariant: Sendable {
 
     static func checkpoint(_ rule: String, _ holds: @escaping @Sendable (CatalogEntry, ClusterState) -> Bool) -> Self {
         // The files of a gang's checkpoints belong to its members.
-        job(rule) { job, state in job.role.isGang || job.catalog.allSatisfy { holds($0, state) } }
+        job(rule) { job, state in job.role.isGang || job.checkpoints.catalog.allSatisfy { holds($0, state) } }
     }
 }
 

@@ -13,7 +13,7 @@ extension RandomCluster {
             }
         }
         for job in state.jobs(in: .checkpointOn(node)) where dice.oneIn(2) {
-            for entry in job.catalog {
+            for entry in job.checkpoints.catalog {
                 if entry.wantedCopies.contains(node) {
                     try propose(
                         .copy(.copyHeld(job: job.id, generation: entry.generation, node: node, time: now)),
@@ -59,11 +59,11 @@ extension RandomCluster {
         )
     }
 
-    func consumed(by job: JobRecord) -> Duration { job.ledger.current + .seconds(dice.below(20)) }
+    func consumed(by job: JobRecord) -> Duration { job.progress.ledger.current + .seconds(dice.below(20)) }
 
     func newCheckpoint(of job: JobRecord) -> CatalogEntry {
         CatalogEntry(
-            generation: job.lastGeneration,
+            generation: job.checkpoints.lastGeneration,
             taken: now,
             node: job.node ?? anyNode,
             incarnation: job.incarnation,
@@ -71,8 +71,8 @@ extension RandomCluster {
             total: .seconds(2),
             raw: dice.value(.mebibytes(8), or: .zero, .bytes(1 << 50)),
             stored: dice.value(.mebibytes(1), or: .zero, .bytes(1 << 50)),
-            consumed: job.ledger.total,
-            completedIterations: job.completedIterations,
+            consumed: job.progress.ledger.total,
+            completedIterations: job.progress.completedIterations,
             seal: dice.oneIn(8) ? nil : ImageEncryptionInfo(key: 1, digest: dice.digest)
         )
     }
@@ -88,7 +88,7 @@ extension RandomCluster {
     }
 
     private func migrationStep(of job: JobRecord, on node: NodeID) -> Command? {
-        guard let number = job.migration?.number else { return nil }
+        guard let number = job.migrations.current?.number else { return nil }
         return switch job.migrationTask(on: node) {
         case .prepare: .migration(.migrationPrepared(job: job.id, number: number, time: now))
         case .handOver: .migration(.handOver(job: job.id, number: number, handover: handover(of: job), time: now))
@@ -108,9 +108,9 @@ extension RandomCluster {
             return [begin, .flow(.leaseTasks(after: job.id, count: dice.value(2, or: 128), node: node, time: now))]
         case .starting where job.member?.isReleased == false:
             return [.gang(.memberReady(job: job.id, incarnation: job.incarnation, listener: nil, time: now))]
-        case .restoring where job.role == .member && job.barrier != .open,
-            .checkpointing where job.role == .member && job.barrier != .open:
-            let generation = job.resumption?.generation ?? job.lastGeneration
+        case .restoring where job.role == .member && job.checkpoints.barrier != .open,
+            .checkpointing where job.role == .member && job.checkpoints.barrier != .open:
+            let generation = job.checkpoints.resumption?.generation ?? job.checkpoints.lastGeneration
             return [
                 .checkpoint(
                     .barrierReached(job: job.id, incarnation: job.incarnation, generation: generation, time: now)
@@ -135,7 +135,7 @@ extension RandomCluster {
         let checkpoint = Command.checkpoint(.beginCheckpoint(job: job.id, incarnation: job.incarnation, time: now))
         if case .checkpoint = job.task { return [checkpoint] }
         if let due = job.nextCheckpointDue(now: now), due <= now, dice.oneIn(3) { return [checkpoint] }
-        if job.shouldBeFrozen != (job.frozen == job.incarnation) {
+        if job.shouldBeFrozen != (job.blockers.frozen == job.incarnation) {
             return [.steer(.frozen(job: job.id, incarnation: job.incarnation, isFrozen: job.shouldBeFrozen, time: now))]
         }
         if let instance = job.instance {

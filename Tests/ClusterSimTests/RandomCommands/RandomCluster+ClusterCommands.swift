@@ -241,7 +241,7 @@ extension RandomCluster {
             created: now,
             expires: now + dice.duration
         )
-        invitation.origins = anyKey.map { [UserKey.Origin.token(id: $0.id).name] }
+        invitation.origins = anyKey.map { [UserKey.Origin.token(id: $0.id).name] } ?? []
         return .createInvitation(invitation)
     }
 

@@ -35,7 +35,7 @@ extension RandomCluster {
         var file = parent.specification
         file.setImage(dataset, number: nil)
         file.delivery = DeliverySettings(job: build)
-        file.after = nil
+        file.after = []
         let applied = submission(of: state.withDeliveredImage(file, replacing: parent), by: parent.submitter)
         return parent.service == nil
             ? .function(.applyFunction(applied, skipped: nil)) : .service(.applyService(applied))

@@ -22,7 +22,9 @@ extension Invariant {
         .job("a job in doubt does not wait for another start") { job, _ in
             !job.isInDoubt || !job.role.hasOwnLifecycle || job.state.isFinal || job.state.mayHaveContainer
         },
-        .change("a job in doubt uses no retry") { old, new in !old.isInDoubt || new.retriesUsed == old.retriesUsed },
+        .change("a job in doubt uses no retry") { old, new in
+            !old.isInDoubt || new.attempts.retriesUsed == old.attempts.retriesUsed
+        },
         .cluster("a job in doubt adds only incomplete versions to a dataset") { step in
             step.jobs.filter { $0.old?.isInDoubt == true && $0.old?.datasets?.outputs != $0.new.datasets?.outputs }
                 .compactMap { $0.new.datasets?.outputs.last }.allSatisfy {

@@ -22,7 +22,9 @@ extension RandomCluster {
     }
 
     private func generation(of job: JobRecord) -> CheckpointGeneration {
-        dice.pick(job.catalog.map(\.generation) + [CheckpointGeneration(rawValue: dice.value(1, or: 0, .max))])
+        dice.pick(
+            job.checkpoints.catalog.map(\.generation) + [CheckpointGeneration(rawValue: dice.value(1, or: 0, .max))]
+        )
     }
 
     /// The bounds stay small, since they decide what a run costs.
@@ -39,10 +41,10 @@ extension RandomCluster {
         var reading = LedgerReading(job: job.id, incarnation: job.incarnation, consumed: consumed(by: job))
         let point = ReportedProgress.Point(
             fraction: dice.pick([0, 0.1, 0.5, 1, 7]),
-            cpuTime: job.ledger.endedContainersTime + reading.consumed,
+            cpuTime: job.progress.ledger.endedContainersTime + reading.consumed,
             runTime: job.runTime(at: now)
         )
-        reading.progress = job.reportedProgress?.adding(point) ?? ReportedProgress(point)
+        reading.progress = job.progress.reported?.adding(point) ?? ReportedProgress(point)
         reading.peak = PeakUsage(memory: dice.bytes, vcpus: dice.vcpus)
         return reading
     }
@@ -160,7 +162,7 @@ extension RandomCluster {
         if dice.oneIn(3), let job = dice.pickIfAny(Array(state.jobs(in: .keepingCheckpoint))) {
             return .continueJob(continuation(of: job))
         }
-        if dice.oneIn(2), let job = anyJob(preferring: { $0.state == .running || !$0.catalog.isEmpty }) {
+        if dice.oneIn(2), let job = anyJob(preferring: { $0.state == .running || !$0.checkpoints.catalog.isEmpty }) {
             return dice.pick([
                 .requestCheckpoint(job: job.id, stops: dice.oneIn(2), by: admin, time: now),
                 .requestRestore(job: job.id, generation: dice.pick([nil, generation(of: job)]), by: admin, time: now),
@@ -176,8 +178,10 @@ extension RandomCluster {
                 ),
             ])
         }
-        guard let job = placedJob(preferring: { $0.state == .checkpointing || !$0.catalog.isEmpty }) else { return nil }
-        let generation = job.resumption?.generation ?? generation(of: job)
+        guard let job = placedJob(preferring: { $0.state == .checkpointing || !$0.checkpoints.catalog.isEmpty }) else {
+            return nil
+        }
+        let generation = job.checkpoints.resumption?.generation ?? generation(of: job)
         if job.state == .restoring || dice.oneIn(10) {
             var failure = RestoreFailure(
                 job: job.id,
@@ -196,7 +200,7 @@ extension RandomCluster {
         return dice.pick([
             .checkpointFailed(
                 job: job.id,
-                generation: job.lastGeneration,
+                generation: job.checkpoints.lastGeneration,
                 reason: "No space.",
                 isInterrupted: dice.oneIn(2),
                 time: now
@@ -210,7 +214,7 @@ extension RandomCluster {
     }
 
     func copyCommand() -> CopyCommand? {
-        guard let job = placedJob(preferring: { !$0.catalog.isEmpty }) else { return nil }
+        guard let job = placedJob(preferring: { !$0.checkpoints.catalog.isEmpty }) else { return nil }
         let generation = generation(of: job)
         // No agent fetches an unencrypted checkpoint.
         let holder = job.checkpoint(generation).flatMap { $0.seal == nil ? $0.node : nil } ?? anyNode
@@ -224,7 +228,9 @@ extension RandomCluster {
     }
 
     func migrationCommand() -> MigrationCommand? {
-        if dice.oneIn(2), let job = placedJob(preferring: { $0.migration != nil }), let number = job.lastMigration {
+        if dice.oneIn(2), let job = placedJob(preferring: { $0.migrations.current != nil }),
+            let number = job.migrations.lastNumber
+        {
             return dice.pick([
                 .abortMigration(
                     job: job.id,

@@ -6,7 +6,7 @@ extension RandomCluster {
         let growing = anyJob { $0.specification.resources.maxMemory != nil && $0.state.mayHaveContainer }
         guard let job = growing else { return nil }
         let amount = (job.memoryLimit ?? .zero) + dice.pick([dice.bytes, .gibibytes(4)])
-        guard job.memoryShortage != nil, dice.oneIn(2) else {
+        guard job.resources.memoryShortage != nil, dice.oneIn(2) else {
             return .reportMemoryShortage(job: job.id, incarnation: job.incarnation, used: amount, time: now)
         }
         let method = dice.pick(MemoryGrowth.Method.allCases)
@@ -17,7 +17,7 @@ extension RandomCluster {
 extension Invariant {
     static let ofMemory: [Self] = [
         .job("a memory shortage belongs to the job's current container") { job, _ in
-            guard let shortage = job.memoryShortage, job.state != .migrating else { return true }
+            guard let shortage = job.resources.memoryShortage, job.state != .migrating else { return true }
             return job.state.mayHaveContainer && shortage.incarnation == job.incarnation && shortage.node == job.node
         },
         .cluster("memory grows within the job's maximum, and in place only within its node") { step in
@@ -26,7 +26,7 @@ extension Invariant {
                 guard let job = step.state.job(raise.decision.job), let limit = job.memoryLimit,
                     limit <= job.specification.resources.maxMemory ?? .zero
                 else { return false }
-                guard job.state == .running, job.migration == nil, let node = job.node else { return true }
+                guard job.state == .running, job.migrations.current == nil, let node = job.node else { return true }
                 let others = step.state.activeJobs.filter { $0.id != job.id && $0.occupiedNodes.contains(node) }
                 let total = others.compactMap(\.memoryLimit).reduce(limit, +)
                 return total <= step.state.node(node)?.memory ?? .zero

@@ -109,7 +109,7 @@ extension RandomCluster {
             job.container.isIsolated = true
             job.network = JobSpecification.Network()
         }
-        if job.usesDatasets, job.after == nil, job.schedule == nil {
+        if job.usesDatasets, job.after.isEmpty, job.schedule == nil {
             job.allowedSites = try state.pins(of: job, for: user, at: now).sites
         }
         // Other jobs skip this check, as if they had been admitted just before the service.
@@ -121,7 +121,7 @@ extension RandomCluster {
 
     private func flow(of job: JobSpecification, after earlier: [Submission]) throws -> Flow {
         var flow = Flow()
-        flow.awaited = try job.after?.map { dependency in
+        flow.awaited = try job.after.nilIfEmpty?.map { dependency in
             let sibling = earlier.first { $0.specification.name == dependency.job }
             var awaited = DependencyStatus(
                 job: try sibling?.id ?? state.resolve(dependency.job).id,

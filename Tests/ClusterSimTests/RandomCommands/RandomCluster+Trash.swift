@@ -35,7 +35,7 @@ extension Invariant {
                 guard let new = step.state.datasets[old.id] else { return false }
                 // Pruning deletes uploads and fetched results, which have copies outside the cluster.
                 let isPruned = old.id.name.isPersonal && (old.job == nil || old.readers.contains(old.creator))
-                return new.keepsFiles || new.withdrawal != nil || old.isInTrash == true || isPruned
+                return new.keepsFiles || new.withdrawal != nil || old.isInTrash || isPruned
             }
         },
         .cluster("a volume's files are deleted only from the trash") { step in
@@ -74,7 +74,7 @@ extension Invariant {
                 guard case .dataset(let settings, let numbers) = item.content else { continue }
                 versions += numbers.map { DatasetVersionID(settings.name, $0) }
             }
-            let marked = step.state.datasets.all.flatMap(\.versions).filter { $0.isInTrash == true }
+            let marked = step.state.datasets.all.flatMap(\.versions).filter { $0.isInTrash }
             return versions.sorted() == marked.map(\.id).sorted() && marked.allSatisfy { $0.withdrawal == nil }
                 && volumes == Set(step.state.volumes.all.filter { $0.state == .trashed }.map(\.id))
         },

@@ -13,7 +13,7 @@ extension RandomCluster {
                 total: .seconds(2),
                 raw: .mebibytes(8),
                 stored: .mebibytes(1),
-                consumed: job.ledger.total,
+                consumed: job.progress.ledger.total,
                 completedIterations: 0,
                 seal: ImageEncryptionInfo(key: 1, digest: dice.digest)
             )
@@ -49,7 +49,7 @@ extension Invariant {
     static let ofUnknownData: [Self] = [
         .cluster("a state that is restored from before a command deletes no checkpoint that the command adds") { step in
             step.jobs.allSatisfy { job in
-                job.new.goodCheckpoints.filter { job.old?.checkpoint($0.generation) == nil }.allSatisfy { entry in
+                job.new.checkpoints.good.filter { job.old?.checkpoint($0.generation) == nil }.allSatisfy { entry in
                     var restored = step.before
                     restored.begin(Recovery(lineage: 7, node: entry.node, time: entry.taken), member: 999)
                     return restored.verdict(on: entry, of: job.new, on: entry.node) != .deleted
@@ -57,7 +57,7 @@ extension Invariant {
             }
         },
         .job("a holder keeps its checkpoint") { job, state in
-            job.catalog.allSatisfy { entry in
+            job.checkpoints.catalog.allSatisfy { entry in
                 entry.holders.allSatisfy { state.verdict(on: entry, of: job, on: $0) == .wanted }
             }
         },

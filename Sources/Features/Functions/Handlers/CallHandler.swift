@@ -139,7 +139,7 @@ struct CallHandler: Sendable {
         for (position, input) in given.enumerated() {
             let sample = function.specification.sample(input.sample)
             guard sample != nil || input.sample.isEmpty else {
-                let samples = (function.specification.files.samples ?? []).map(\.target).joined(separator: ", ")
+                let samples = function.specification.files.samples.map(\.target).joined(separator: ", ")
                 throw RPCFailure(
                     .invalid,
                     "the function has no such sample; it has \(samples.isEmpty ? "none" : samples)"
@@ -262,5 +262,5 @@ struct CallHandler: Sendable {
 }
 
 extension JobSpecification {
-    fileprivate func sample(_ name: String) -> InputFile? { files.samples?.first { $0.target == name } }
+    fileprivate func sample(_ name: String) -> InputFile? { files.samples.first { $0.target == name } }
 }

@@ -50,7 +50,7 @@ struct FunctionHandler: Sendable {
         let existing = state.function(named: parsedFile.name, of: call.user)
         let file = state.withDeliveredImage(parsedFile, replacing: existing)
         let (specification, account) = try await submissions.checks.admit(file, isPlan ? .plan : .submission, call)
-        if let folder = specification.files.samples?.first(where: \.unpacks) {
+        if let folder = specification.files.samples.first(where: \.unpacks) {
             throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")
         }
         try state.requireNoLoop(through: specification, of: call.user)

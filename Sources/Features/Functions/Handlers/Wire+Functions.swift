@@ -22,7 +22,7 @@ extension JobRecord {
         wire.description_p = settings.description
         wire.input = settings.input.rawValue
         wire.parameters = settings.parameters.map(\.wire)
-        wire.samples = (specification.files.samples ?? []).map(\.target)
+        wire.samples = specification.files.samples.map(\.target)
         wire.isWarm = specification.isWarm
         wire.runOn = (settings.runOn ?? []).map(\.rawValue)
         wire.mayCall = call.mayCall(self, in: cluster)
@@ -31,7 +31,7 @@ extension JobRecord {
         guard wire.mayManage else { return wire }
         if wire.state == "active", cluster.isStalled(self) { wire.state = "stalled" }
         wire.message = lockMessage ?? cluster.problem(of: self, report)?.message ?? ""
-        wire.warning = outputWarning ?? ""
+        wire.warning = result.outputWarning ?? ""
         wire.version = UInt32(clamping: status.version)
         wire.atOnce = UInt32(clamping: settings.atOnce)
         wire.service = settings.service ?? ""
@@ -91,7 +91,7 @@ extension JobRecord {
             wire.message = published ?? messageForCaller
             return wire
         }
-        wire.warning = outputWarning ?? ""
+        wire.warning = result.outputWarning ?? ""
         wire.message = published.map { "\($0) (\(message))" } ?? message
         wire.node = node?.rawValue ?? ""
         wire.output = specification.files.output?.destination.appending(decrypted?.resultFolder ?? "").description ?? ""
@@ -101,7 +101,7 @@ extension JobRecord {
     /// A generic message for the caller, because the job's message may reveal the owner's paths, images and secrets.
     private var messageForCaller: String {
         if state == .queued {
-            if retriesUsed > 0 { return "An attempt has failed, and it is tried again." }
+            if attempts.retriesUsed > 0 { return "An attempt has failed, and it is tried again." }
             if isWaitingForOtherCalls { return "It waits for other calls of this function to end." }
             return "It waits for the cluster to start it. The function's owner, \(submitter), can see why."
         }

@@ -29,7 +29,7 @@ extension JobSpecification {
     ///
     /// No key of a job file sets this, so that users cannot write a job whose result counts as a scan.
     package var scansImage: Bool {
-        get { givenExtraKeys?[Self.scanKey] != nil }
+        get { extraKeys[Self.scanKey] != nil }
         set { extraKeys[Self.scanKey] = newValue ? ExtraKey("true", version: 11, isPrivate: false) : nil }
     }
 }

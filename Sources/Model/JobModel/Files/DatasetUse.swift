@@ -3,14 +3,12 @@ package struct DatasetUse: Sendable, Codable, Equatable {
     package var reference: DatasetReference
     /// An absolute path in the container.
     package var target: String
-    /// True if the container gets a private writable copy instead of a read-only mount, and otherwise nil.
-    ///
-    /// Stored since state format 11.
-    package var isCopy: Bool?
+    /// True if the container gets a private writable copy instead of a read-only mount.
+    @OmitEmpty package var isCopy = false
 
-    package init(_ reference: DatasetReference, target: String, isCopy: Bool? = nil) {
+    package init(_ reference: DatasetReference, target: String, isCopy: Bool = false) {
         self.reference = reference
-        self.isCopy = isCopy == true ? true : nil
+        self.isCopy = isCopy
         self.target = target
     }
 }
@@ -23,9 +21,9 @@ extension JobSpecification {
 
     /// Whether it names a personal dataset, or has a key for copies, exclusions or the output of failed jobs.
     var usesProjectKeys: Bool {
-        datasets?.contains { $0.isCopy != nil || $0.reference.name.isPersonal } == true
-            || outputDataset?.isPersonal == true || files.output?.isAlwaysStored != nil
-            || files.inputs?.contains { $0.exclusions != nil } == true
+        datasets?.contains { $0.isCopy || $0.reference.name.isPersonal } == true
+            || outputDataset?.isPersonal == true || files.output?.isAlwaysStored == true
+            || files.inputs.contains { !$0.exclusions.isEmpty }
     }
 
     /// Whether it reads or writes a dataset.

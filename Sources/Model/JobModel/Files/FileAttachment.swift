@@ -14,8 +14,8 @@ extension JobSpecification {
 
     /// The paths that the client must upload; it uploads an image only if the nodes lack it.
     package var localFiles: [(need: LocalFileKind, path: String)] {
-        var needs = (files.environmentFiles ?? []).map { (LocalFileKind.variables, $0) }
-        for input in (files.inputs ?? []) + (files.samples ?? []) {
+        var needs = files.environmentFiles.map { (LocalFileKind.variables, $0) }
+        for input in files.inputs + files.samples {
             if case .upload(let path) = input.source { needs.append((.input, path)) }
         }
         // The images of steps are never uploaded.
@@ -29,10 +29,10 @@ extension JobSpecification {
 
     /// The first required file that was not uploaded.
     package var missingAttachment: String? {
-        for input in (files.inputs ?? []) + (files.samples ?? []) where input.digest == nil {
+        for input in files.inputs + files.samples where input.digest == nil {
             if case .upload(let path) = input.source { return path }
         }
-        return files.environmentFiles?.first
+        return files.environmentFiles.first
     }
 
     /// Merges the client's attachments into the job.
@@ -41,12 +41,12 @@ extension JobSpecification {
     package mutating func attach(_ attached: (LocalFileKind, String) -> FileAttachment?) {
         var files = files
         var values = [String: String]()
-        let unresolvedFiles = (files.environmentFiles ?? []).filter { path in
+        let unresolvedFiles = files.environmentFiles.filter { path in
             guard case .variables(let variables) = attached(.variables, path) else { return true }
             for variable in variables { values[variable.name] = variable.value }
             return false
         }
-        files.environmentFiles = unresolvedFiles.isEmpty ? nil : unresolvedFiles
+        files.environmentFiles = unresolvedFiles
         for variable in environment { values[variable.name] = variable.value }
         environment = values.sorted { $0.key < $1.key }.map { EnvironmentVariable(name: $0, value: $1) }
         func completed(_ input: InputFile) -> InputFile {
@@ -60,8 +60,8 @@ extension JobSpecification {
             input.isExecutable = (input.isExecutable || isExecutable) && !input.unpacks
             return input
         }
-        files.inputs = files.inputs?.map(completed)
-        files.samples = files.samples?.map(completed)
+        files.inputs = files.inputs.map(completed)
+        files.samples = files.samples.map(completed)
         if files.imageDigest == nil, case (.image, let path)? = localFiles.last,
             case .upload(let digest, _, _) = attached(.image, path)
         {

@@ -1,8 +1,6 @@
 package import ClusterModel
 
 /// What the cluster knows about the image in a version of a dataset.
-///
-/// Stored since state format 11.
 package struct ImageFacts: Sendable, Codable, Equatable {
     /// What a build job recorded with its image.
     package struct Build: Sendable, Codable, Equatable {

@@ -22,15 +22,11 @@ package struct JobFiles: Sendable, Codable, Equatable {
     package static let retention = Duration.seconds(7 * 86400)
 
     /// The input files, in staging order.
-    ///
-    /// All lists in this type are nil when empty.
-    package var inputs: [InputFile]?
-    package var secrets: [SecretUse]?
+    @OmitEmpty package var inputs: [InputFile] = []
+    @OmitEmpty package var secrets: [SecretUse] = []
     package var output: JobOutput?
     /// Output files with individual destinations, as an alternative to ``output``.
-    ///
-    /// Stored since state format 10.
-    package var stageOut: [StagedOutput]?
+    @OmitEmpty package var stageOut: [StagedOutput] = []
     /// The pull policy; nil is `newer`.
     package var pull: PullPolicy?
     /// The secret with `USER:PASSWORD` for the registry.
@@ -38,54 +34,46 @@ package struct JobFiles: Sendable, Codable, Equatable {
     /// SHA-256 of the image's archive, when that was sent from the submitting machine.
     package var imageDigest: String?
     /// The `envFile` paths on the submitting machine whose variables have not been merged into the environment yet.
-    package var environmentFiles: [String]?
+    @OmitEmpty package var environmentFiles: [String] = []
     /// Whether `${NAME}` is expanded in the command and arguments.
-    ///
-    /// False is stored as nil. Stored since state format 10.
-    package var expandsCommand: Bool?
+    @OmitEmpty package var expandsCommand = false
     /// The trigger of a function, which its calls inherit.
-    ///
-    /// Stored since state format 10.
     package var trigger: FunctionTrigger?
     /// Sample files that a function's callers may use as input.
     ///
-    /// Each target is a plain file name. Stored since state format 10.
-    package var samples: [InputFile]?
+    /// Each target is a plain file name.
+    @OmitEmpty package var samples: [InputFile] = []
     /// The inputs and caller, if the job is a function call.
-    ///
-    /// Stored since state format 10.
     package var call: FunctionCall?
     /// What a build job makes its image from.
-    ///
-    /// Stored since state format 11.
     package var build: BuildSettings?
 
     package init() {}
 
     /// The secrets that it needs, sorted.
     package var secretNames: [String] {
-        let logins = (inputs ?? []).map(\.login) + [registryLogin, output?.login, trigger?.login, build?.login]
-        let staging = (stageOut ?? []).compactMap(\.login)
-        return Set((secrets ?? []).map(\.name) + logins.compactMap(\.self) + staging).sorted()
+        let logins = inputs.map(\.login) + [registryLogin, output?.login, trigger?.login, build?.login]
+        let staging = stageOut.compactMap(\.login)
+        return Set(secrets.map(\.name) + logins.compactMap(\.self) + staging).sorted()
     }
 
     /// Whether some output goes to S3 or a URL, which cannot hold symbolic links.
     package var goesToObjectStorage: Bool {
         if case .storage = output?.destination { return true }
-        return stageOut?.contains { if case .node = $0.destination { false } else { true } } == true
+        return stageOut.contains { if case .node = $0.destination { false } else { true } }
     }
 
     /// The digests of the files uploaded from the submitting machine.
     package var uploadDigests: [String] {
-        (inputs ?? []).filter(\.isUpload).compactMap(\.digest) + otherUploadDigests
+        inputs.filter(\.isUpload).compactMap(\.digest) + otherUploadDigests
     }
 
     private var otherUploadDigests: [String] {
-        ([imageDigest] + (samples ?? []).map(\.digest) + (call?.inputs ?? []).map(\.digest)).compactMap(\.self)
+        ([imageDigest] + samples.map(\.digest) + (call?.inputs ?? []).map(\.digest)).compactMap(\.self)
     }
 
     /// The digests of all uploaded files, and of the downloaded files for which a digest is known.
-    package var digests: [String] { (inputs ?? []).compactMap(\.digest) + otherUploadDigests }
+    package var digests: [String] { inputs.compactMap(\.digest) + otherUploadDigests }
 
     /// Whether a text is a SHA-256 in lower-case hexadecimal digits.
     package static func isDigest(_ text: String) -> Bool {
@@ -106,12 +94,8 @@ package struct InputFile: Sendable, Codable, Equatable {
         /// An empty folder.
         case folder
         /// A file or folder on the job's node.
-        ///
-        /// Stored since state format 10.
         case node(path: String)
         /// All objects under an S3 prefix.
-        ///
-        /// Stored since state format 10.
         case storageFolder(S3Location)
     }
 
@@ -136,18 +120,12 @@ package struct InputFile: Sendable, Codable, Equatable {
     /// Whether the job's environment variables are substituted in the file; see ``expandTemplate(_:with:)``.
     package var isTemplate = false
     /// What the upload of a folder leaves out, as lines of a `.gitignore` file.
-    ///
-    /// Stored since state format 11.
-    package var exclusions: [String]?
+    @OmitEmpty package var exclusions: [String] = []
     /// True if an upload is mounted read-only, and hides the image's files at `target`.
-    ///
-    /// Stored since state format 11, like the next one.
-    package var isReadOnly: Bool?
+    @OmitEmpty package var isReadOnly = false
     /// True if an uploaded folder is merged into the volume that is mounted at `target`.
-    package var goesIntoVolume: Bool?
+    @OmitEmpty package var goesIntoVolume = false
     /// The extra container that gets it; nil is the main container.
-    ///
-    /// Stored since state format 11.
     package var container: String?
 
     package init(_ source: Source, target: String) {
@@ -256,8 +234,6 @@ package struct SecretUse: Sendable, Codable, Equatable {
     /// The permission bits of the file; nil is 0400.
     package var mode: UInt32?
     /// The extra container that gets it; nil is the main container.
-    ///
-    /// Stored since state format 11.
     package var container: String?
 
     package init(_ name: String, variable: String? = nil, target: String? = nil) {
@@ -281,8 +257,6 @@ package struct JobOutput: Sendable, Codable, Equatable {
         case folder(path: String)
         case storage(S3Location)
         /// A new version of a dataset.
-        ///
-        /// Stored since state format 10.
         case dataset(DatasetID)
 
         /// The destination of a relative path below this one.
@@ -309,12 +283,10 @@ package struct JobOutput: Sendable, Codable, Equatable {
     package var destination: Destination
     /// Absolute paths in the container, or shell patterns; a plain path is stored under its base name.
     package var paths: [String] = []
-    /// The entries of ``paths`` that must exist for the job to succeed, or nil if there are none.
-    package var requiredPaths: [String]?
-    /// True if a dataset gets its version also when the program fails or is stopped, and otherwise nil.
-    ///
-    /// Stored since state format 11.
-    package var isAlwaysStored: Bool?
+    /// The entries of ``paths`` that must exist for the job to succeed.
+    @OmitEmpty package var requiredPaths: [String] = []
+    /// True if a dataset gets its version also when the program fails or is stopped.
+    @OmitEmpty package var isAlwaysStored = false
     /// The name of the secret with the destination's credentials.
     package var login: String?
 
@@ -341,7 +313,7 @@ extension JobSpecification {
 
     /// The folder that holds the writable copy of its owner's project; nil if the job is no project.
     package var projectFolder: String? {
-        datasets?.first { $0.isCopy == true && $0.reference.name.isPersonal && $0.target == "/project" }?.target
+        datasets?.first { $0.isCopy && $0.reference.name.isPersonal && $0.target == "/project" }?.target
     }
 
     /// The folder on the node that its output goes to.

@@ -25,10 +25,8 @@ package struct StagedOutput: Sendable, Codable, Equatable {
     package var prefix: String?
     /// The name of the secret with the destination's credentials.
     package var login: String?
-    /// True if the job may complete without it, and otherwise nil.
-    ///
-    /// Stored since state format 12.
-    package var isOptional: Bool?
+    /// True if the job may complete without it.
+    @OmitEmpty package var isOptional = false
 
     package init(_ path: String, to destination: Destination) {
         self.path = path
@@ -61,22 +59,22 @@ package struct StagedOutput: Sendable, Codable, Equatable {
 
 extension JobFiles {
     /// Whether anything is stored when the container has ended.
-    package var hasOutput: Bool { output != nil || stageOut != nil }
+    package var hasOutput: Bool { output != nil || !stageOut.isEmpty }
 
     /// The paths and patterns of the container that are stored.
-    package var outputPaths: [String] { output?.paths ?? stageOut?.map(\.path) ?? [] }
+    package var outputPaths: [String] { output?.paths ?? stageOut.map(\.path) }
 
     /// The host paths that `files` reads and `stageOut` writes.
     package var stagedNodePaths: [(path: String, isWritten: Bool)] {
         var all: [(path: String, isWritten: Bool)] = []
-        for case .node(let path) in (inputs ?? []).map(\.source) { all.append((path, false)) }
-        for case .node(let path) in (stageOut ?? []).map(\.destination) { all.append((path, true)) }
+        for case .node(let path) in inputs.map(\.source) { all.append((path, false)) }
+        for case .node(let path) in stageOut.map(\.destination) { all.append((path, true)) }
         return all
     }
 
     /// Whether an input comes from S3 without a login.
     var readsPublicBucket: Bool {
-        (inputs ?? []).contains {
+        inputs.contains {
             switch $0.source {
             case .storage, .storageFolder: $0.login == nil
             case .upload, .url, .node, .text, .folder: false
@@ -86,8 +84,8 @@ extension JobFiles {
 
     /// Whether any source or destination requires state format 10.
     var usesStaging: Bool {
-        stageOut != nil
-            || (inputs ?? []).contains {
+        !stageOut.isEmpty
+            || inputs.contains {
                 switch $0.source {
                 case .node, .storageFolder: true
                 case .upload, .url, .storage, .text, .folder: false

@@ -41,12 +41,8 @@ extension JobSpecification {
         package enum Condition: String, Sendable, Codable, CaseIterable {
             case success, failure, end
             /// The service has a ready instance, or is scaled to zero and wakes on demand.
-            ///
-            /// Stored since state format 10.
             case ready
             /// The job has started, or has ended without starting.
-            ///
-            /// Stored since state format 10.
             case start
         }
 
@@ -69,13 +65,13 @@ extension JobSpecification {
     package var hasFlow: Bool { array != nil || startsOnEvent || startsHeld || notBefore != nil }
 
     /// Whether a schedule or a dependency starts the job, in which case its inputs need not exist at submission.
-    package var startsOnEvent: Bool { schedule != nil || after != nil }
+    package var startsOnEvent: Bool { schedule != nil || !after.isEmpty }
 
     /// A copy without dependencies or start conditions, for an exported checkpoint.
     package var standalone: JobSpecification {
         var result = self
         result.name = nameAsLabel
-        result.after = nil
+        result.after = []
         result.ifNever = nil
         for key in StartKey.allCases { result.extraKeys[key.rawValue] = nil }
         return result

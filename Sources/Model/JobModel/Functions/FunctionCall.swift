@@ -16,7 +16,7 @@ package struct FunctionCall: Sendable, Codable, Equatable {
         package var digest: String?
         /// The body of a queue's message in Base64, of which the call has the only copy; nil for a file.
         ///
-        /// It is private like the name. Stored since state format 11.
+        /// It is private like the name.
         package var content: String?
 
         package init(name: String, size: ByteCount, digest: String? = nil) {
@@ -49,8 +49,6 @@ package struct FunctionCall: Sendable, Codable, Equatable {
     /// The user who called the function directly, or nil if the trigger started the call.
     package var caller: UserID?
     /// The place that the caller has chosen among those of the function.
-    ///
-    /// Stored since state format 11.
     package var place: CallPlace?
 
     /// Whether the inputs are messages from a queue.
@@ -88,7 +86,7 @@ extension JobSpecification {
         job.files.call = call
         // A retry can meet a newer version of the function, which no longer has the caller's place.
         if let place = call.place, function?.runOn?.contains(place) != true { job.files.call?.place = nil }
-        job.files.samples = nil
+        job.files.samples = []
         if call.caller != nil {
             job.files.trigger = nil
             job.files.output = nil

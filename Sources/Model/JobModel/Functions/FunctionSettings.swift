@@ -43,8 +43,6 @@ package struct FunctionSettings: Sendable, Codable, Equatable {
     package var description = ""
     package var parameters: [FunctionParameter] = []
     /// The places that calls may use, in the order of ``CallPlace``; nil means only the cluster.
-    ///
-    /// Stored since state format 11, like the next two.
     package var runOn: [CallPlace]?
     /// How long a program may run in Lambda, if that is less than its time limit.
     package var lambdaTimeLimit: Duration?

@@ -9,12 +9,8 @@ package struct FunctionTrigger: Sendable, Codable, Equatable {
         /// The studies on an Orthanc DICOM server; the URL has no trailing slash.
         case dicom(url: String)
         /// The studies of a DICOMweb service; `filter` is empty, or the query of a search for studies.
-        ///
-        /// Stored since state format 11.
         case dicomWeb(url: String, filter: String)
         /// The messages of a queue, which is read instead of listed.
-        ///
-        /// Stored since state format 11.
         case queue(QueueLocation)
 
         package var description: String {

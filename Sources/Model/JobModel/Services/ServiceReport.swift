@@ -9,7 +9,7 @@ package struct ServiceReport: Sendable, Codable, Equatable {
     /// The resource usage of each instance on the node.
     package var usage: [JobID: InstanceUsage] = [:]
     /// The stable addresses at which the node's clients wait, and those in use whose services may go to sleep.
-    package var usedAddresses: [IPv4Address]?
+    @OmitEmpty package var usedAddresses: [IPv4Address] = []
 
     package init() {}
 }

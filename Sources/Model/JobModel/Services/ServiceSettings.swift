@@ -28,17 +28,11 @@ package struct ServiceSettings: Sendable, Codable, Equatable {
     /// The settings of a workspace (one user's interactive service), from its template; nil for other services.
     package var workspace: WorkspaceSettings?
     /// Further short names in DNS.
-    ///
-    /// Stored since state format 11.
-    package var aliases: [String]?
+    @OmitEmpty package var aliases: [String] = []
     /// The ports of the stable address that differ from the instances' ports.
-    ///
-    /// Stored since state format 11.
-    package var portAliases: [PortAlias]?
+    @OmitEmpty package var portAliases: [PortAlias] = []
     /// True if an instance whose program exits with code 0 is neither restarted nor replaced.
-    ///
-    /// Stored since state format 11.
-    package var restartsOnlyOnFailure: Bool?
+    @OmitEmpty package var restartsOnlyOnFailure = false
 
     package init() {}
 }
@@ -67,8 +61,8 @@ extension ServiceSettings {
 
     /// Whether the aliases of both kinds can be written into the nodes' hosts files and packet filters.
     package var hasValidAliases: Bool {
-        let names = aliases ?? []
-        let ports = portAliases ?? []
+        let names = aliases
+        let ports = portAliases
         return max(names.count, ports.count) <= Self.aliasLimit && names.allSatisfy(Self.isAlias)
             && ports.allSatisfy { (1...65535).contains($0.port) && (1...65535).contains($0.target) }
             && Set(ports.map(\.port)).count == ports.count
@@ -101,7 +95,7 @@ package struct HealthCheck: Sendable, Codable, Equatable {
     /// The port to check; nil is the service's port.
     package var port: Int?
     /// Sent with an HTTP check, sorted by name.
-    package var headers: [Label]?
+    @OmitEmpty package var headers: [Label] = []
     package var interval = Duration.seconds(2)
     package var timeout = Duration.seconds(2)
     /// Consecutive failures after which the check has failed.
@@ -121,11 +115,10 @@ extension HealthCheck {
 
     /// The check with a `Host` header for the first HTTP route, unless it already has that header.
     package func addressed(to routes: [ServiceRoute]) -> HealthCheck {
-        let given = headers ?? []
-        guard !given.contains(where: { $0.key.lowercased() == "host" }) else { return self }
+        guard !headers.contains(where: { $0.key.lowercased() == "host" }) else { return self }
         for case .http(let host, _, _, _) in routes {
             var check = self
-            check.headers = [Label(key: "Host", value: host)] + given
+            check.headers = [Label(key: "Host", value: host)] + headers
             return check
         }
         return self

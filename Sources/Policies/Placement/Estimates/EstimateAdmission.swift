@@ -10,8 +10,9 @@ struct EstimateAdmission: Sendable {
     ///
     /// A job that is on hold, is migrating or has a pending request cannot be checked.
     static func canCheck(_ job: JobRecord, at now: Timestamp) -> Bool {
-        guard !job.isOnHold, job.request == nil, job.migration == nil else { return false }
-        return job.state.mayHaveContainer || job.awaitsFirstPlacement && !job.isGated && job.notBefore ?? now <= now
+        guard !job.isOnHold, job.request == nil, job.migrations.current == nil else { return false }
+        return job.state.mayHaveContainer
+            || job.awaitsFirstPlacement && !job.isGated && job.attempts.notBefore ?? now <= now
     }
 
     /// The verdict on a job's deadline if it had the new estimate.
@@ -79,7 +80,7 @@ struct EstimateAdmission: Sendable {
             )
         }
         var view = JobView(job, now: now)
-        if let pinned = job.pinnedAllocation { view.cpuLimit = min(pinned, view.cpuLimit ?? pinned) }
+        if let pinned = job.resources.pinnedAllocation { view.cpuLimit = min(pinned, view.cpuLimit ?? pinned) }
         return verdict(on: view, node: job.occupiedNodes.last, beside: [], in: state, now: now)
     }
 
@@ -95,7 +96,7 @@ struct EstimateAdmission: Sendable {
         _ = withoutJob.apply(.job(.requestCancel(job: job.id, grace: nil, by: job.submitter, time: now)))
         var specification = job.specification
         specification.setDeadline(after: timeLeft)
-        specification.after = nil
+        specification.after = []
         specification.extraKeys[JobSpecification.StartKey.hold.rawValue] = nil
         scheduler.sync(to: withoutJob, suspects: suspects, now: now)
         let trial = scheduler.dryRun(of: specification, by: job.submitter, limit: Scheduler.submissionQueueLimit)

@@ -44,7 +44,7 @@ struct FairShareAdmission {
             var seen: Set<AccountID> = []
             var count = 0
             state.visit(.waiting, newestFirst: newestFirst) { job in
-                if !seen.contains(job.shareAccount), !job.hasAdmittedDeadline, job.notBefore ?? now <= now,
+                if !seen.contains(job.shareAccount), !job.hasAdmittedDeadline, job.attempts.notBefore ?? now <= now,
                     RescuePlan.lacksOnlyCapacity(job, state, now: now)
                 {
                     seen.insert(job.shareAccount)

@@ -137,7 +137,7 @@ extension JobRecord {
     /// Whether the scheduler chooses where the job's GPUs come from.
     var hasGPUChoice: Bool {
         guard let fallback = specification.resources.gpuFallback else { return false }
-        return fallback.isOptional || mayUseRemoteGPU || remoteGPU != nil
+        return fallback.isOptional || mayUseRemoteGPU || resources.remoteGPU != nil
     }
 
     /// Whether the job cannot start without a GPU, which need not be local.

@@ -59,7 +59,7 @@ struct GangAdmission {
     }
 
     private static func unknownWaitMessage(of job: JobSpecification) -> String {
-        if job.resources.licences != nil { return "It is not known when its licences and nodes will be free for it." }
+        if !job.resources.licences.isEmpty { return "It is not known when its licences and nodes will be free for it." }
         if job.gang != nil { return "It is not known when enough nodes will be free for it." }
         if job.resources.gpus > 0 { return unknownGPUWaitMessage }
         return "Its start cannot be guaranteed: with `objective.runTime` it waits for vCPUs of its own, and jobs "

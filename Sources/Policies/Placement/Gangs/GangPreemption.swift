@@ -81,7 +81,7 @@ struct GangPreemption {
             && gangSpecification.scheduling.reservation == nil
             && (gang.canEvictWithCheckpoint(at: job.now)
                 || gang.state == .checkpointing && gangSpecification.checkpoint.recovery == .restore)
-            && gangSpecification.resources.gpus == 0 && gangSpecification.container.devices == nil
+            && gangSpecification.resources.gpus == 0 && gangSpecification.container.devices.isEmpty
             && (gangSpecification.network != nil || gangSpecification.memberCount == 1)
             && state.members(of: gang.id).allSatisfy {
                 $0.state.mayHaveContainer

@@ -25,7 +25,7 @@ extension Scheduler {
 
     /// The member whose queue entry holds the gang's licences, which is the first one that still has a node.
     func memberWithLicences(inGangOf member: JobRecord) -> JobID? {
-        guard member.specification.resources.licences != nil, let gang = member.gangID else { return nil }
+        guard !member.specification.resources.licences.isEmpty, let gang = member.gangID else { return nil }
         let number = (0..<member.specification.memberCount).first {
             state.job(gang.child($0))?.occupiedNodes.isEmpty == false
         }
@@ -56,7 +56,7 @@ extension Scheduler {
         guard record.role.isGang, let first = state.job(record.id.child(0)) else { return record }
         // Unencrypted checkpoints cannot be copied, so they tie each member to a different node.
         let isPinnedToNode =
-            first.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
+            first.checkpoints.resumption.flatMap { first.checkpoint($0.generation) }.map { $0.seal == nil } ?? false
         return isPinnedToNode ? record : first
     }
 

@@ -91,7 +91,7 @@ extension MachineInventory {
     /// Predicts the end of an array whose tasks wait only for capacity; nil if the array waits for something else.
     func projection(of array: JobRecord, _ demand: Demand) -> Fleet.Projection? {
         let waiting = state.jobs(in: .children(of: array.id)).filter {
-            $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.notBefore ?? now <= now
+            $0.state == .queued && $0.assignment == nil && !$0.isOnHold && $0.attempts.notBefore ?? now <= now
         }
         let count = waiting.count + (array.tasks?.implicitCount ?? 0)
         // A guarantee also applies while the array's own tasks exhaust its concurrency limit or quota.

@@ -38,7 +38,7 @@ struct PilotReplacement {
             )
             if isDue || drain - now <= .seconds(saturating: leadTime), let node = inventory.state.node(record.name) {
                 let jobs = inventory.state.jobsLeft(on: record.name).filter {
-                    $0.migration == nil && !$0.role.isReplacedByParent
+                    $0.migrations.current == nil && !$0.role.isReplacedByParent
                         && PilotAllocation.canResumeElsewhere($0.specification, node)
                 }.map { PlacementCandidate($0, now: now).migratingFrom(node) }.filter {
                     isDue || $0.maximumRunTime.map { now + $0 > drain } != false

@@ -307,8 +307,8 @@ struct ScalingPass {
     ///
     /// Copies on other draining machines do not count, because those may stop in the same pass.
     private func needsCheckpoint(_ job: JobRecord, on node: NodeID) -> Bool {
-        guard job.keepsCheckpoint || job.state == .suspended || job.resumption != nil,
-            let newest = job.newestGoodCheckpoint
+        guard job.keepsCheckpoint || job.state == .suspended || job.checkpoints.resumption != nil,
+            let newest = job.checkpoints.newestGood
         else {
             return false
         }

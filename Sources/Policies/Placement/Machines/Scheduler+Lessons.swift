@@ -11,7 +11,7 @@ extension Scheduler {
     /// They are simulated like real ones, so free capacity, the account's quotas and sites, and budgets all apply.
     mutating func expectedSeats(until horizon: Timestamp) -> [(entry: QueueEntry, time: Double)] {
         var expected: [(entry: QueueEntry, time: Double)] = []
-        for course in state.shares.courses ?? [] {
+        for course in state.shares.courses {
             let lessons = course.lessons.filter { $0.start - Self.lessonLead <= horizon && now < $0.end }
             guard let seat = course.seat, !lessons.isEmpty, let account = state.shares.account(course.account) else {
                 continue

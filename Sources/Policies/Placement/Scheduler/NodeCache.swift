@@ -26,8 +26,8 @@ struct NodeCache: Sendable {
         var gpus: GPURequest?
         /// The GPU that a job needs although it waits without; a pass that finds none skips the rest of the pool.
         var awaitedGPU: GPURequest?
-        var capabilities: [String]?
-        var devices: [String]?
+        var capabilities: [String]
+        var devices: [String]
         var usesHostNetwork: Bool
         var nestsContainers: Bool
         var isBuild: Bool
@@ -229,7 +229,7 @@ struct NodeCache: Sendable {
         let resources = record.specification.resources
         // The pool of a running job is used only to find the jobs that it competes with, so its key has fewer details.
         let isWaiting = record.state == .queued
-        let entry = isWaiting ? record.resumption.flatMap { record.checkpoint($0.generation) } : nil
+        let entry = isWaiting ? record.checkpoints.resumption.flatMap { record.checkpoint($0.generation) } : nil
         let hasAgreements = agreements?.restricts(record.shareAccount) == true
         let key = PoolKey(
             constraints: record.specification.constraints,

@@ -102,7 +102,7 @@ extension Scheduler {
         let job = record.specification
         return record.plannedDeadline == nil && record.fixedAllocation == nil && job.weight <= weight
             && job.checkpoint.recovery == .restore && !job.resources.hasUnsavableGPUs
-            && job.scheduling.reservation == nil && job.resources.licences == nil
+            && job.scheduling.reservation == nil && job.resources.licences.isEmpty
             && !state.shares.effectiveSettings(of: record.shareAccount).hasQuota
     }
 
@@ -135,7 +135,7 @@ extension Scheduler {
         var unstartedJobs = Dictionary(admittedJobs.map { ($0.id, PlacementCandidate($0, now: now)) }) { first, _ in
             first
         }
-        let pinned = state.jobs(in: .active).filter { $0.pinnedAllocation != nil }
+        let pinned = state.jobs(in: .active).filter { $0.resources.pinnedAllocation != nil }
         var simulator = makeSimulator()
         var placements = [JobID: NodeID]()
         var count = 0
@@ -147,7 +147,7 @@ extension Scheduler {
                 let held = pinned.filter {
                     $0.id != job.id && simulator.queue.isRunning($0.id) && occupiedNodes($0).contains(node.node)
                 }
-                let free = held.reduce(node.vcpus.rawValue) { $0 - ($1.pinnedAllocation?.rawValue ?? 0) }
+                let free = held.reduce(node.vcpus.rawValue) { $0 - ($1.resources.pinnedAllocation?.rawValue ?? 0) }
                 let time = max(start.entry.expectedDuration, held.isEmpty ? 0 : work.work / max(free, 1e-6))
                 if start.time + time <= start.entry.deadline { placements[job.id] = node.node }
             }

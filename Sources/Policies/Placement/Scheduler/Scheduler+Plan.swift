@@ -231,7 +231,7 @@ extension Scheduler {
         let records = unreportedJobs.intersection(explainedJobs).filter { !queue.isRunning($0) }.compactMap(state.job)
         unreportedJobs = []
         // Skip jobs in retry backoff, whose wait reason was recorded when the backoff began.
-        return records.filter { $0.notBefore ?? now <= now }.sorted { $0.sortKey < $1.sortKey }.map {
+        return records.filter { $0.attempts.notBefore ?? now <= now }.sorted { $0.sortKey < $1.sortKey }.map {
             ($0, waitReason(for: $0, booked))
         }
     }
@@ -246,7 +246,7 @@ extension Scheduler {
         // because the queue may have given those to other jobs.
         if let nodeRecord = state.node(node), nodeRecord.acceptsAssignments, !takesCPUOrQuota(record),
             record.assignment?.gpus == nil,
-            !UnschedulableReason.isDiskFull(nodeRecord) || record.restoreRetry != nil
+            !UnschedulableReason.isDiskFull(nodeRecord) || record.checkpoints.restoreRetry != nil
         {
             return nil
         }
@@ -255,7 +255,7 @@ extension Scheduler {
 
     /// Whether a job takes dedicated vCPUs, quota or licences, which only the queue tracks and no node enforces.
     func takesCPUOrQuota(_ record: JobRecord) -> Bool {
-        record.holdsCPU || record.specification.resources.licences != nil
+        record.holdsCPU || !record.specification.resources.licences.isEmpty
             || state.shares.effectiveSettings(of: record.shareAccount).hasQuota
     }
 

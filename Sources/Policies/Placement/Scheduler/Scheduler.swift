@@ -133,7 +133,7 @@ package struct Scheduler: Sendable {
         guard holds != guaranteesHoldCPUs else { return }
         guaranteesHoldCPUs = holds
         for record in state.jobs(in: .active)
-        where record.hasAdmittedDeadline || record.pinnedAllocation != nil || record.role.hasCPUGuarantee {
+        where record.hasAdmittedDeadline || record.resources.pinnedAllocation != nil || record.role.hasCPUGuarantee {
             if queue.isRunning(record.id) { reload(record.id, record) }
         }
     }
@@ -217,7 +217,7 @@ package struct Scheduler: Sendable {
     /// The end of a job's retry backoff or the start of its reservation, if that is in the future.
     func earliestStart(of record: JobRecord) -> Timestamp? {
         let reservation = record.specification.scheduling.reservation.flatMap(state.shares.reservation)
-        let moment = max(record.notBefore ?? now, reservation?.start ?? now)
+        let moment = max(record.attempts.notBefore ?? now, reservation?.start ?? now)
         return moment > now ? moment : nil
     }
 
@@ -236,7 +236,7 @@ package struct Scheduler: Sendable {
         guard let node = job.assignedNode, !nodeCache.suspects.contains(node), let record = state.node(node),
             record.acceptsAssignments, !UnschedulableReason.isRefused(job.specification, by: record),
             !UnschedulableReason.isDiskFull(record), record.admits(job),
-            job.resumption == nil || PlacementCandidate(job, now: now).platformMismatch(on: record) == nil
+            job.checkpoints.resumption == nil || PlacementCandidate(job, now: now).platformMismatch(on: record) == nil
         else { return [] }
         return [node]
     }
@@ -257,7 +257,7 @@ package struct Scheduler: Sendable {
             queue: &queue,
             now: now
         )
-        if let licences = record.specification.resources.licences,
+        if case let licences = record.specification.resources.licences, !licences.isEmpty,
             record.member == nil || memberWithLicences(inGangOf: record) == record.id
         {
             let totals = state.shares.licences
@@ -309,7 +309,7 @@ package struct Scheduler: Sendable {
     func holdingGuaranteedCPUs(_ entry: QueueEntry, of record: JobRecord) -> QueueEntry {
         guard !entry.holdsCPU,
             record.role.hasCPUGuarantee
-                || guaranteesHoldCPUs && (entry.hasAdmittedDeadline || record.pinnedAllocation != nil)
+                || guaranteesHoldCPUs && (entry.hasAdmittedDeadline || record.resources.pinnedAllocation != nil)
         else {
             return entry
         }

@@ -49,6 +49,6 @@ extension ObjectiveChange {
 extension JobRecord {
     /// Whether the job runs, or waits only for capacity.
     func isReadyForVerdict(at now: Timestamp) -> Bool {
-        !isOnHold && !isGated && state != .suspended && notBefore ?? now <= now
+        !isOnHold && !isGated && state != .suspended && attempts.notBefore ?? now <= now
     }
 }

@@ -55,13 +55,13 @@ struct PlannedRunTime {
         // A job that mostly waits may use all of its CPU time at its start.
         let elapsed = job.role.isRunnable ? job.runTime(at: now) : .zero
         let idle = job.specification.estimate?.idleSeconds(after: elapsed) ?? 0
-        return max(idle, seconds * max(0.05, 1 - job.progress(at: now).inSeconds / cpuSeconds))
+        return max(idle, seconds * max(0.05, 1 - job.creditedCPUTime(at: now).inSeconds / cpuSeconds))
     }
 
     /// Whether a job has used more than twice its planned CPU time, plus 5 s.
     ///
     /// Such a job loses its guarantee, so that a user cannot get a lasting guarantee by declaring too little work.
     func isExceeded(by job: JobRecord, at now: Timestamp) -> Bool {
-        job.progress(at: now).inSeconds > 2 * cpuSeconds + 5
+        job.creditedCPUTime(at: now).inSeconds > 2 * cpuSeconds + 5
     }
 }

@@ -49,7 +49,7 @@ extension Scheduler {
     /// A waiting job gets the same check when it is placed.
     private func tryPinVCPUs(_ job: JobRecord, in views: inout [NodeID: NodeView]) -> Bool {
         guard job.fixedAllocation == nil, let name = occupiedNodes(job).first else { return true }
-        guard job.migration == nil, let node = state.node(name) else { return false }
+        guard job.migrations.current == nil, let node = state.node(name) else { return false }
         let before = views[name] ?? view(of: node)
         let after = before.guaranteeing(job.asGuaranteed.fixedAllocation ?? .zero)
         let fits = !after.breaksGuarantees(since: before) && !after.pinsVCPUsOfServices

@@ -99,7 +99,7 @@ struct SharedWork {
         var pathEnds: [Double] = []
         for stage in stages {
             let count = Double(stage.waitingCount + stage.placedJobs.count)
-            let delay = max(0, ((stage.record.notBefore ?? now) - now).inSeconds)
+            let delay = max(0, ((stage.record.attempts.notBefore ?? now) - now).inSeconds)
             let start = max(delay, stage.predecessors.map { pathEnds[$0] }.max() ?? 0)
             pathEnds.append(
                 start + (count / Double(stage.concurrencyLimit)).rounded(.up) * stage.plannedTime.conservativeSeconds

@@ -104,7 +104,7 @@ struct JobEdit: GodwitCommand {
 
     private static func uploads(of job: JobSpecification) -> [(path: String, digest: String)] {
         var all = job.localFiles.filter { $0.need == .image }.map { ($0.path, job.files.imageDigest) }
-        for input in job.files.inputs ?? [] {
+        for input in job.files.inputs {
             if case .upload(let path) = input.source { all.append((path, input.digest)) }
         }
         return all.compactMap { path, digest in digest.map { (path, $0) } }

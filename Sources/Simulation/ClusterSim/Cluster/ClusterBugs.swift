@@ -80,4 +80,14 @@ package struct ClusterBugs: OptionSet, Sendable {
     package static let restartsArrays = ClusterBugs(rawValue: 1 << 49)
     /// A new leader treats the tasks that its predecessor assigned as done.
     package static let treatsStartedTasksAsDone = ClusterBugs(rawValue: 1 << 50)
+
+    // Services, functions, gangs and datasets.
+    /// A node proposes that an instance is ready only to its own log, and does not forward that to the leader.
+    package static let reportsHealthLocally = ClusterBugs(rawValue: 1 << 52)
+    /// A new leader makes calls only for the files that arrive after its election.
+    package static let listsFromElection = ClusterBugs(rawValue: 1 << 53)
+    /// A node starts a member of a gang without waiting for the others.
+    package static let startsMembersEarly = ClusterBugs(rawValue: 1 << 54)
+    /// A node reports a job's exit without waiting until its output is in the catalog.
+    package static let reportsExitBeforeOutput = ClusterBugs(rawValue: 1 << 55)
 }

@@ -28,6 +28,8 @@ struct ClusterCheckers {
     /// Whether running a job twice is a violation; it is not if clocks drift more than fencing tolerates.
     var forbidsDuplicateRuns = true
     var flows = FlowChecker()
+    /// Set if the run has ``Workloads``, which are then checked in place of flows.
+    var workloads: WorkloadChecker?
     /// The clients' operations in request order, by idempotency key.
     var histories: [String: [RegisterOperation]] = [:]
     private(set) var acknowledged: [String: JobID] = [:]
@@ -127,7 +129,9 @@ struct ClusterCheckers {
             if case .membership(let next, _) = entry.payload { noteMembership(next, at: entry.index) }
             outcomes.append(outcome)
             states.append(state)
-            for job in outcome?.acceptance?.changed.compactMap(state.job) ?? [] where job.flow != nil {
+            for job in outcome?.acceptance?.changed.compactMap(state.job) ?? [] {
+                if let violation = workloads?.violation(in: job, state) { report(violation) }
+                guard workloads == nil, job.flow != nil else { continue }
                 if let violation = flows.violation(in: job, state) { report(violation) }
             }
             noteDecisions(outcome?.acceptance?.decisions ?? [])
@@ -186,6 +190,10 @@ struct ClusterCheckers {
 
     // MARK: Containers
 
+    mutating func noteCreating(_ job: JobRecord) {
+        if let state = states.last, let violation = workloads?.violation(atStartOf: job, state) { report(violation) }
+    }
+
     mutating func noteRunning(_ job: JobID, _ incarnation: Incarnation, on agent: Int, container: UInt64, at now: Int64)
     {
         if let other = running[job], forbidsDuplicateRuns {
@@ -217,7 +225,8 @@ struct ClusterCheckers {
     /// Checks the final state, and the answers that clients received.
     mutating func finish(_ state: ClusterState, hasEnded: Bool) {
         var holders: [String: JobID] = [:]
-        for job in state.jobs {
+        if hasEnded, let violation = workloads?.violationAtEnd { report(violation) }
+        for job in state.jobs where workloads == nil || job.flow == nil {
             if let other = holders[job.specification.name] {
                 report("submission \(job.specification.name): became job \(other) and job \(job.id)")
             }

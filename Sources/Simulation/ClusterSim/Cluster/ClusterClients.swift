@@ -11,7 +11,7 @@ struct ObservedJob: Sendable, Equatable {
     init(_ record: JobRecord) {
         id = record.id
         isFinal = record.state.isFinal
-        value = record.pinnedAllocation.map { Int(($0.rawValue * 100).rounded()) } ?? 0
+        value = record.resources.pinnedAllocation.map { Int(($0.rawValue * 100).rounded()) } ?? 0
     }
 }
 

@@ -270,6 +270,7 @@ extension ClusterSimulation {
         guard leaders.count == 1, let leader = leaders.first, let commit = leader.raft?.commitIndex,
             clients.allSatisfy({ $0.pending == nil }), leader.machine.state.liveJobCount == 0
         else { return false }
+        if options.hasWorkloads, !Workloads.allExist(in: leader.machine.state) { return false }
         guard let membership = leader.raft?.membership, !membership.isJoint,
             membership.voters.count
                 == VoterPlan.desiredVoterCount(at: agents.filter { $0.number != revokedAgent }.map(\.site))

@@ -19,6 +19,8 @@ package final class ClusterSimulation {
         package var jobs = 14
         /// Whether each submission is a workflow with an array, a schedule and dependencies.
         package var hasFlows = false
+        /// Whether a service, a function, a gang and jobs that write a dataset run too; not together with flows.
+        package var hasWorkloads = false
         /// Whether nodes other than the voters and one standby give up the log for a view.
         package var hasViews = false
         package var bugs: ClusterBugs = []
@@ -194,6 +196,7 @@ package final class ClusterSimulation {
             agents.append(SimulatedAgent(number: number, membership: membership, clock: clock, world: self))
         }
         clients = (0..<4).map { _ in SimulatedClient() }
+        if options.hasWorkloads { checkers.workloads = WorkloadChecker() }
         checkers.forbidsDuplicateRuns = profile.hasTolerableDrift
     }
 

@@ -17,6 +17,10 @@ struct SimulatedContainer {
     let incarnation: Incarnation
     /// A unique ID.
     let number: UInt64
+    /// Whether its program runs until it is stopped, as that of a service does.
+    var runsForever = false
+    /// The attempt of the gang whose member it is.
+    var gangAttempt: Incarnation?
     var phase = Phase.creating
     /// When the supervisor freezes the container unless the lease is renewed; nil for never.
     var fenceDeadline: ContinuousClock.Instant?
@@ -125,7 +129,9 @@ extension SimulatedAgent {
         case .start, .restore:
             guard job.node == node else { return }
             if let ownContainer {
-                if ownContainer.phase == .running {
+                // Output is stored for a job that is known to run.
+                let hasOutput = ownContainer.exit?.isSuccess == true && job.specification.outputDataset != nil
+                if ownContainer.phase == .running || hasOutput {
                     propose(
                         .job(.started(job: job.id, incarnation: job.incarnation, time: wallTime)),
                         as: key + "started"
@@ -133,7 +139,7 @@ extension SimulatedAgent {
                 } else if let exit = ownContainer.exit {
                     report(exit, of: job)
                 }
-            } else if mayRun {
+            } else if mayRun, !waitsAtBarrier(job) {
                 let older = containers.last { $0.job == job.id && !$0.isOrphaned }
                 if let older, !older.isGone { return kill(older.number) }
                 create(job)
@@ -141,6 +147,7 @@ extension SimulatedAgent {
         case .run, .checkpoint:
             guard job.node == node else { return }
             if let ownContainer {
+                if ownContainer.phase == .running { reportHealth(of: job) }
                 if let exit = ownContainer.exit { report(exit, of: job) }
             } else {
                 report(.lost, of: job)
@@ -156,6 +163,7 @@ extension SimulatedAgent {
     }
 
     private func report(_ exit: ContainerExit, of job: JobRecord) {
+        if exit.isSuccess, storesOutput(of: job) { return }
         propose(
             .job(
                 .exited(
@@ -180,6 +188,9 @@ extension SimulatedAgent {
         world.lastContainer += 1
         var container = SimulatedContainer(job: job.id, incarnation: job.incarnation, number: world.lastContainer)
         container.fenceDeadline = deadlineForSupervisors
+        container.runsForever = job.instance != nil
+        container.gangAttempt = job.member?.attempt
+        world.checkers.noteCreating(job)
         containers.append(container)
         scheduleFence(container)
         world.statistics.containers += 1
@@ -259,6 +270,8 @@ extension SimulatedAgent {
                 at: world.now
             )
             world.addToDigest(container)
+            checkAttempts(beside: containers[index])
+            guard !containers[index].runsForever else { return }
             world.schedule(.container(number, container, .done), after: world.randomRunTime())
         case .done:
             if case .frozen = containers[index].phase { containers[index].phase = .frozen(isDone: true) }

@@ -29,12 +29,14 @@ extension SimulatedAgent {
             if isNewLeadership { world.flowTerm = raft.term }
             for (key, command) in flowCommands(isNewLeadership: isNewLeadership) { proposeLocally(command, as: key) }
         }
+        if world.options.hasWorkloads { runWorkloadPass(suspects: suspects) }
         if bugs.contains(.takesJobsOfSilentNode) { reassignJobs(of: suspects) }
         for command in Placement.plan(machine.state, suspects: suspects, now: wallTime) {
             switch command {
             case .job(.assign(let job, _, _, _, _)): proposeLocally(command, as: "\(job) assign")
             case .job(.unassign(let job, _, _, _)): proposeLocally(command, as: "\(job) unassign")
             case .job(.waiting(let job, _, _, _)): proposeLocally(command, as: "\(job) waiting")
+            case .gang: proposeLocally(command, as: "gang assign")
             default: world.checkers.report("placement: proposes \(command)")
             }
         }
@@ -90,9 +92,9 @@ extension SimulatedAgent {
     }
 
     /// Proposes to the local log only, because a leader's decisions are valid only in its own term.
-    private func proposeLocally(_ command: Command, as key: String) {
+    func proposeLocally(_ command: Command, as key: String, every pause: Duration = .milliseconds(700)) {
         guard raft?.isLeader == true else { return }
-        propose(command, as: key, isForwardedIfStale: bugs.contains(.forwardsStaleDecisions))
+        propose(command, as: key, every: pause, isForwardedIfStale: bugs.contains(.forwardsStaleDecisions))
     }
 
     /// Forwards the decisions that were not appended, which is the bug ``ClusterBugs/forwardsStaleDecisions``.

@@ -41,6 +41,7 @@ final class SimulatedAgent {
     var liveness: NodeLiveness?
     var idleBackoff = SimulatedIdleBackoff()
     var sitePlan = SitePlan()
+    var workloadControllers: WorkloadControllers?
     var timing: ElectionTimeoutPlan
     /// The member that this leader is about to revoke.
     var memberBeingRevoked: RaftMemberID?

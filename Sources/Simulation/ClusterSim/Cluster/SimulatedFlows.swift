@@ -109,7 +109,7 @@ struct FlowChecker {
             return "lost: \(work) counts as done, but no container completed it"
         }
         guard job.state.mayHaveContainer, let parent = job.parent.flatMap(state.job) else { return nil }
-        if let open = job.specification.after?.first(where: { !ended.contains($0.job) }) {
+        if let open = job.specification.after.first(where: { !ended.contains($0.job) }) {
             return "too early: \(work) runs before the end of \(open.job)"
         }
         let limit = parent.specification.schedule?.overlap == .wait ? 1 : parent.specification.array?.atOnce ?? .max

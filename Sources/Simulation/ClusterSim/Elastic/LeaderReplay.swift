@@ -148,7 +148,9 @@ package struct LeaderReplay {
         )
         for node in nodes.values { next = min(next, seconds + node.nextEnd) }
         for job in state.activeJobs + state.jobs(in: .waitingDeadline).prefix(100) {
-            if let pauseEnd = job.notBefore, pauseEnd > now { next = min(next, seconds + (pauseEnd - now).inSeconds) }
+            if let pauseEnd = job.attempts.notBefore, pauseEnd > now {
+                next = min(next, seconds + (pauseEnd - now).inSeconds)
+            }
             guard let deadline = job.deadline, deadline > now else { continue }
             // Real agents decide once a second. Stepping by a twentieth of the remaining time is nearly as accurate and
             // much faster.
@@ -308,7 +310,7 @@ package struct LeaderReplay {
             return
         }
         for command in RescuePlan.commands([step], now: now) { try apply(command) }
-        guard let record = state.job(step.job), let number = record.migration?.number,
+        guard let record = state.job(step.job), let number = record.migrations.current?.number,
             let resident = removeJob(step.job, from: source)
         else { return }
         let bytes = record.memoryLimit ?? rescue.assumedSize
@@ -333,7 +335,7 @@ package struct LeaderReplay {
             let machine = machines.numbers[node]
         else { return runs[id] = nil }
         guard nodes[machine]?.hostedJobs.contains(where: { $0.job.declared.id == id }) == false else { return }
-        if let migration = record.migration {
+        if let migration = record.migrations.current {
             try apply(.job(.started(job: id, incarnation: record.incarnation, time: now)))
             try apply(.migration(.migrationDrained(job: id, number: migration.number, sent: .zero, time: now)))
             runs[id]?.earlierCPUSeconds = resident.consumed

@@ -61,7 +61,7 @@ extension GangSimulation {
         case .starting, .restoring:
             guard job.member?.isReleased != false || injectedBug == .ignoresBarrier else { return false }
             start(job, on: name)
-        case .checkpointing where job.checkpoint(job.lastGeneration) == nil: checkpoint(job, on: name)
+        case .checkpointing where job.checkpoint(job.checkpoints.lastGeneration) == nil: checkpoint(job, on: name)
         case .stopping:
             end(
                 job,
@@ -111,7 +111,7 @@ extension GangSimulation {
 
     private mutating func checkpoint(_ job: JobRecord, on name: NodeID) {
         let entry = CatalogEntry(
-            generation: job.lastGeneration,
+            generation: job.checkpoints.lastGeneration,
             taken: now,
             node: name,
             incarnation: job.incarnation,
@@ -119,7 +119,7 @@ extension GangSimulation {
             total: .zero,
             raw: .mebibytes(1),
             stored: .mebibytes(1),
-            consumed: job.ledger.total,
+            consumed: job.progress.ledger.total,
             completedIterations: 0,
             seal: ImageEncryptionInfo(key: 1, digest: String(repeating: "0", count: 64))
         )
@@ -163,7 +163,7 @@ extension JobRecord {
     var view: JobView {
         var view = JobView(id: id, specification: specification, submitted: submitted)
         view.started = firstStarted
-        view.consumed = ledger.total
+        view.consumed = progress.ledger.total
         view.pinnedAllocation = fixedAllocation
         return view
     }

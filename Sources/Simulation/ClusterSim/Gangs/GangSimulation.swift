@@ -173,7 +173,7 @@ package struct GangSimulation {
             }
             job.gang = gang
             job.network = JobSpecification.Network()
-            job.container.isExclusive = randomInt(0...4) == 0 ? true : nil
+            job.container.isExclusive = randomInt(0...4) == 0
             submit(job, length: Double(length))
         } else if profile == .deadlines, second == 2 || randomInt(0...9) == 0 {
             var job = newJob("urgent", cpus: 2...4)

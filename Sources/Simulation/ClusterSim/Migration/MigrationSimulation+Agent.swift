@@ -98,7 +98,9 @@ extension MigrationSimulation {
             if source.phase == .holding || (source.phase == .handingOver && injectedBug == .trustsItsMemory) {
                 applyVerdict(machine, verdict)
             }
-            if let migration = record.migration, migration.number == request.number, migration.phase == .running {
+            if let migration = record.migrations.current, migration.number == request.number,
+                migration.phase == .running
+            {
                 sendToSource(machine, .destinationRuns)
             }
             if source.phase != .handingOver, record.state == .stopping || verdict == .isOurs || verdict == .released {
@@ -106,7 +108,7 @@ extension MigrationSimulation {
             }
         }
         if machines[machine].agent?.destination != nil, let number = machines[machine].agent?.destinationMigration {
-            let migration = record.migration
+            let migration = record.migrations.current
             let isDestination = migration?.number == number && migration?.destination == node
             if isDestination, migration?.isHandedOver == true {
                 machines[machine].agent?.destinationIncarnation = migration?.next
@@ -132,7 +134,7 @@ extension MigrationSimulation {
     /// Starts the migration task that the state assigns to this machine.
     private mutating func beginMigrationTask(_ machine: Int, _ record: JobRecord) {
         let node = machines[machine].node
-        guard let migration = record.migration, let task = record.migrationTask(on: node) else { return }
+        guard let migration = record.migrations.current, let task = record.migrationTask(on: node) else { return }
         switch task {
         case .prepare:
             let step = SimulatedStep.prepare(migration.number)
@@ -297,7 +299,7 @@ extension MigrationSimulation {
             machines[machine].agent?.frameOffer = nil
             machines[machine].agent?.handedOverFrames = nil
         case .offerNetwork:
-            if let migration = machines[machine].agent?.state.job(Self.job)?.migration,
+            if let migration = machines[machine].agent?.state.job(Self.job)?.migrations.current,
                 migration.number == request.number
             {
                 machines[machine].agent?.frameOffer = (request.number, migration.destination)
@@ -325,7 +327,8 @@ extension MigrationSimulation {
             let drained = Command.migration(.migrationDrained(job: Self.job, number: number, sent: .zero, time: now))
             propose(machine, drained, .conclude)
         case .reportFailure(let reason):
-            let isHandedOver = record?.migration?.number == number && record?.migration?.isHandedOver == true
+            let isHandedOver =
+                record?.migrations.current?.number == number && record?.migrations.current?.isHandedOver == true
             let node = machines[machine].node
             if machines[machine].agent?.hasRun == true, injectedBug != .saysThatItNeverRan,
                 injectedBug != .forgetsToCleanUp,

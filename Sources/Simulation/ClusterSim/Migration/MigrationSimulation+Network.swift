@@ -41,7 +41,7 @@ extension MigrationSimulation {
 
     /// Whether the source is reachable but has yet to learn of the hand-over and offer its buffered packets.
     func isFrameOfferPending(_ machine: Int, _ record: JobRecord?) -> Bool {
-        guard let migration = record?.migration, machines[machine].isReachable,
+        guard let migration = record?.migrations.current, machines[machine].isReachable,
             let source = machines.first(where: { $0.node == migration.source }), source.isReachable,
             let request = source.agent?.source?.request, request.number == migration.number
         else { return false }
@@ -50,7 +50,7 @@ extension MigrationSimulation {
 
     /// Fetches the source's buffered packets for the destination, and returns whether that succeeded.
     mutating func fetchPackets(_ machine: Int, _ record: JobRecord?) -> Bool {
-        guard let migration = record?.migration, machines[machine].isReachable,
+        guard let migration = record?.migrations.current, machines[machine].isReachable,
             let source = machines.firstIndex(where: { $0.node == migration.source }), machines[source].isReachable,
             let offer = machines[source].agent?.frameOffer,
             offer.number == machines[machine].agent?.destinationMigration,

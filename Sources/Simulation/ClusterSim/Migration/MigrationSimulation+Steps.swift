@@ -128,17 +128,17 @@ extension MigrationSimulation {
         switch effect {
         case .fetch:
             let number = machines[machine].agent?.destinationMigration ?? 0
-            let pageServer = machines.first { $0.node == record?.migration?.source }
+            let pageServer = machines.first { $0.node == record?.migrations.current?.source }
             if !fails, machines[machine].isReachable, let pageServer, pageServer.isReachable, pageServer.agent != nil,
                 pageServer.dumps.contains(number),
-                record?.migration?.handover?.isLazy != true
+                record?.migrations.current?.handover?.isLazy != true
                     || pageServer.agent?.servedPostCopies.contains(number) == true
             {
                 event = .fetched(bytes: .mebibytes(64))
             } else {
                 // Post-copy memory is lost with the agent that served it.
                 let isGone =
-                    record?.migration?.handover?.isLazy == true && pageServer?.isReachable == true
+                    record?.migrations.current?.handover?.isLazy == true && pageServer?.isReachable == true
                     && pageServer?.agent?.servedPostCopies.contains(number) == false
                 event = .failed(during: .fetching, reason: "It cannot be reached", isFinal: isGone)
             }
@@ -148,7 +148,7 @@ extension MigrationSimulation {
         case .restore:
             guard let incarnation = restoredIncarnation(machine, record) else { return }
             let number = machines[machine].agent?.destinationMigration ?? 0
-            let isLazy = record?.migration?.handover?.isLazy == true
+            let isLazy = record?.migrations.current?.handover?.isLazy == true
             let mayRun = machines[machine].mayRun(at: clock) && (!isLazy || pageServer(of: number, to: machine) != nil)
             // A failed restore may leave a running container behind.
             if mayRun, !fails || chance(50), machines[machine].container(incarnation) == nil {
@@ -251,12 +251,12 @@ extension MigrationSimulation {
             }
         case .giveUp: sendToSource(machine, .ownershipRetained(reason: "It was given up"))
         case .announce:
-            let isKnown = record.state == .running && record.migration?.phase == .running
+            let isKnown = record.state == .running && record.migrations.current?.phase == .running
             sendToDestination(machine, outcome.acceptance != nil || isKnown ? .accepted : .refused)
         case .conclude: sendToDestination(machine, .accepted)
         case .reportFailure:
             let number = machines[machine].agent?.destinationMigration ?? 0
-            if let migration = record.migration, migration.number == number, migration.phase == .handedOver {
+            if let migration = record.migrations.current, migration.number == number, migration.phase == .handedOver {
                 // The job was handed over between the failure and its report.
                 let failed = Command.migration(
                     .migrationFailed(job: Self.job, number: number, reason: "Injected failure", time: now)

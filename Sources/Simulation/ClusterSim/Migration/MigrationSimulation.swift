@@ -176,7 +176,7 @@ package struct MigrationSimulation {
     @discardableResult
     mutating func commit(_ command: Command) -> Outcome {
         if let refusal = committedState.versionRefusal(to: command) { return .refused(refusal) }
-        let before = record?.migration
+        let before = record?.migrations.current
         log.append(command)
         let outcome = committedState.apply(command)
         if outcome.acceptance != nil { checkMigration(command, before) }
@@ -203,7 +203,7 @@ package struct MigrationSimulation {
         case 93..<95: deliverLateProposal()
         default:
             // Inject most faults in the critical phases of a migration.
-            let isCriticalPhase = record?.migration.map { $0.phase != .preparing } ?? false
+            let isCriticalPhase = record?.migrations.current.map { $0.phase != .preparing } ?? false
             if hasFaults, !haveFaultsEnded, chance(isCriticalPhase ? 60 : 15) { injectFault() }
         }
         checkInvariants(step)
@@ -243,13 +243,13 @@ package struct MigrationSimulation {
             }
         }
         guard let record else { return }
-        if record.state == .queued, record.notBefore.map({ $0 <= now }) ?? true {
+        if record.state == .queued, record.attempts.notBefore.map({ $0 <= now }) ?? true {
             let node = machines[randomIndex(3)].node
             if record.assignedNode.map({ committedState.node($0)?.state != .active }) ?? true {
                 commit(.job(.assign(job: Self.job, node: node, reason: "It fits.", time: now)))
             }
         }
-        if record.state == .running, record.migration == nil, !haveFaultsEnded, chance(60) {
+        if record.state == .running, record.migrations.current == nil, !haveFaultsEnded, chance(60) {
             let order = MigrationOrder(
                 job: Self.job,
                 to: machines[randomIndex(3)].node,
@@ -259,7 +259,9 @@ package struct MigrationSimulation {
             )
             if commit(.migration(.beginMigration(order))).acceptance != nil { reportFailure("moves to \(order.to)") }
         }
-        if let migration = record.migration, !migration.isHandedOver, chance(haveFaultsEnded || !hasFaults ? 0 : 8) {
+        if let migration = record.migrations.current, !migration.isHandedOver,
+            chance(haveFaultsEnded || !hasFaults ? 0 : 8)
+        {
             reportFailure("the leader aborts the migration")
             commit(
                 .migration(
@@ -399,14 +401,15 @@ package struct MigrationSimulation {
         guard report.violation == nil else { return }
         report.violation =
             "it never converged: \(record?.state.rawValue ?? "no job"), incarnation \(record?.incarnation.rawValue ?? 0) on "
-            + "\(record?.node?.rawValue ?? "none"), move \(record?.migration.map { "\($0.number) \($0.phase)" } ?? "none"), containers "
+            + "\(record?.node?.rawValue ?? "none"), move \(record?.migrations.current.map { "\($0.number) \($0.phase)" } ?? "none"), containers "
             + machines.map { machine in
                 "\(machine.node): \(machine.containers.map { "\($0.incarnation)\($0.isFrozen ? " frozen" : "")" }) \(machine.agent?.phaseSummary ?? "down")"
             }.joined(separator: "; ")
     }
 
     private var hasConverged: Bool {
-        guard let record, record.state == .running, record.migration == nil, lateProposals.isEmpty, proposals.isEmpty
+        guard let record, record.state == .running, record.migrations.current == nil, lateProposals.isEmpty,
+            proposals.isEmpty
         else {
             return false
         }

@@ -83,7 +83,8 @@ struct SimulatedMachine: Sendable {
     /// Thaws a container that was frozen at lease expiry, if the state still assigns it here and no migration is in
     /// progress.
     mutating func liftFence(of job: JobID, at clock: Int) {
-        guard mayRun(at: clock), let record = agent?.state.job(job), record.node == node, record.migration == nil,
+        guard mayRun(at: clock), let record = agent?.state.job(job), record.node == node,
+            record.migrations.current == nil,
             record.state.mayHaveContainer, agent?.isIdle == true, let index = container(record.incarnation)
         else { return }
         containers[index].isFenced = false

@@ -82,7 +82,7 @@ extension ClusterState {
 
     /// Refuses a copy of a shared folder, which the agent would read as root while a user can change it.
     private func requireCopyable(_ versions: [DatasetVersion?], by job: JobSpecification) throws(Refusal) {
-        for (use, version) in zip(job.datasets ?? [], versions) where use.isCopy == true {
+        for (use, version) in zip(job.datasets ?? [], versions) where use.isCopy {
             guard let version, case .folder = version.content.origin else { continue }
             let message =
                 "Dataset \(version.id) is a shared folder, which cannot be copied. Remove `copy`, and copy the files "

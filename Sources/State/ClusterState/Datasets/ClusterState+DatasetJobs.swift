@@ -165,7 +165,7 @@ extension ProvenanceRecord {
         if let output = specification.files.output, specification.outputDataset == nil {
             places.append(output.destination.description)
         }
-        for staged in specification.files.stageOut ?? [] {
+        for staged in specification.files.stageOut {
             // Drop the URL's query string, which may contain credentials.
             places.append(String(staged.destination.text.prefix { $0 != "?" }))
         }

@@ -172,7 +172,7 @@ extension ClusterState {
         try requireAccess(of: job, to: pinned.inputs, at: time)
         // Ignore a duplicate, which an agent sends if it restarts after storing the output.
         let previous = pinned.outputs.last.flatMap { table[$0] }
-        guard previous?.content != content || previous?.isIncomplete != isIncomplete else { return }
+        guard previous?.content != content || previous?.isIncomplete != (isIncomplete == true) else { return }
         let version = try table.add(
             NewDatasetVersion(content, holder: node),
             to: dataset(name, for: job.submitter, to: .write, at: time),

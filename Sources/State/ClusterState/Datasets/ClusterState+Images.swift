@@ -44,7 +44,7 @@ extension ClusterState {
     /// Locks a job while it waits for a scan, unless it is locked for another reason.
     mutating func updateScanLock(of id: JobID, at time: Timestamp, into acceptance: inout Acceptance) {
         guard let job = job(id), job.imageVersion != nil, job.role.hasOwnLifecycle, !job.state.isFinal,
-            job.lock == nil || job.lock == .imageScan
+            job.blockers.lock == nil || job.blockers.lock == .imageScan
         else { return }
         jobTable.setLock(awaitsImageScan(job) ? .imageScan : nil, of: id, at: time, in: context, into: &acceptance)
     }

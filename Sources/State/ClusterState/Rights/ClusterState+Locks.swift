@@ -22,12 +22,12 @@ extension ClusterState {
             let before = self
             shares.updateAccounts { before.markIfGroup(&$0, at: time) }
             visit(.live) { job in
-                if case let lock = lock(for: job), lock != job.lock { changes.append((job.id, lock)) }
+                if case let lock = lock(for: job), lock != job.blockers.lock { changes.append((job.id, lock)) }
                 return true
             }
         } else if !command.isMeasurement, !users.records.isEmpty || !shares.accounts.isEmpty || !shares.queues.isEmpty {
             for job in acceptance.changed.lazy.compactMap(job) where !job.state.isFinal {
-                if case let lock = lock(for: job), lock != job.lock { changes.append((job.id, lock)) }
+                if case let lock = lock(for: job), lock != job.blockers.lock { changes.append((job.id, lock)) }
             }
         }
         guard !changes.isEmpty else { return }
@@ -38,19 +38,19 @@ extension ClusterState {
 
     private func lock(for job: JobRecord) -> AccessLock? {
         // A gang member's lock is set through its gang, and a GPU server's through its client.
-        guard job.role.hasOwnLifecycle, !job.isGPUServer else { return job.lock }
+        guard job.role.hasOwnLifecycle, !job.isGPUServer else { return job.blockers.lock }
         if let owner = users[job.submitter] {
             if owner.isDisabled { return .ownerDisabled }
             if let revoked = owner.revoked, admissionTime(of: job) <= revoked { return .ownerRevoked }
         }
         if shares.account(job.shareAccount)?.excludes(job.submitter) == true { return .membershipEnded }
         let queue = job.specification.scheduling.queue.flatMap(shares.queue)
-        if queue?.formerAccounts?.contains(job.shareAccount) == true { return .queueClosed }
+        if queue?.formerAccounts.contains(job.shareAccount) == true { return .queueClosed }
         return awaitsImageScan(job) ? .imageScan : nil
     }
 
     private func admissionTime(of job: JobRecord) -> Timestamp {
-        max(job.parent.flatMap(self.job).map(admissionTime) ?? job.submitted, job.readmitted ?? .epoch)
+        max(job.parent.flatMap(self.job).map(admissionTime) ?? job.submitted, job.blockers.readmitted ?? .epoch)
     }
 
     /// Fills in the fields of an account or queue that clients may not set: its former members, and whether it is a
@@ -59,7 +59,7 @@ extension ClusterState {
         if has(.accessLocks), case .setQueue(var queue, let user, let time) = command,
             let old = shares.queue(queue.name)
         {
-            var former = Set(old.formerAccounts ?? [])
+            var former = Set(old.formerAccounts)
             visit(.live) { job in
                 if job.specification.scheduling.queue == old.name, old.admits(job.shareAccount) {
                     former.insert(job.shareAccount)
@@ -67,7 +67,7 @@ extension ClusterState {
                 return true
             }
             former = former.filter { !queue.admits($0) }
-            queue.formerAccounts = former.isEmpty ? nil : former.sorted()
+            queue.formerAccounts = former.sorted()
             return .setQueue(queue, by: user, time: time)
         }
         guard has(.accessLocks), case .setAccountShare(var account, let user, let time) = command else {
@@ -77,7 +77,7 @@ extension ClusterState {
         account.isGroup = old?.isGroup
         markIfGroup(&account, at: time)
         let former = Set(old?.members ?? []).union(old?.formerMembers ?? []).subtracting(account.members)
-        account.formerMembers = former.isEmpty ? nil : former.sorted()
+        account.formerMembers = former.sorted()
         return .setAccountShare(account, by: user, time: time)
     }
 

@@ -156,7 +156,7 @@ extension ClusterState {
         log(datasets.endGrants("ended with that user") { $0.grantee == .user(name: user) }, by: actor, at: time)
         shares.updateAccounts { account in
             account.members.removeAll { $0 == user }
-            account.formerMembers?.removeAll { $0 == user }
+            account.formerMembers.removeAll { $0 == user }
             account.teachers?.removeAll { $0 == user }
         }
         // Keep the secrets and the Unix user that remaining dataset versions need: versions in S3 or on a shared file
@@ -202,6 +202,6 @@ extension UserResource {
                 .job
             }
         let state = job.role.isRunnable ? job.state.rawValue : "active"
-        self.init(kind: kind, name: job.specification.name, detail: job.lock == nil ? state : "locked")
+        self.init(kind: kind, name: job.specification.name, detail: job.blockers.lock == nil ? state : "locked")
     }
 }

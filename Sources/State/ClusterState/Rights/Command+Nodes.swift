@@ -130,7 +130,7 @@ extension JobRecord {
     /// Whether a node may report on this job, as its assigned, current or last node, or as either end of its migration.
     package func isReportable(by node: NodeID) -> Bool {
         let holder = state == .queued ? assignedNode ?? lease?.node ?? self.node : self.node
-        return holder == node || migration?.source == node || migration?.destination == node
+        return holder == node || migrations.current?.source == node || migrations.current?.destination == node
     }
 }
 

@@ -90,7 +90,7 @@ extension ClusterState {
         let before = job(removal.job)
         let acceptance = try jobTable.apply(command, in: context)
         guard let job = job(removal.job),
-            let entry = job.catalog.first(where: {
+            let entry = job.checkpoints.catalog.first(where: {
                 $0.state == .trashed && before?.checkpoint($0.generation)?.state == .complete
             })
         else { return acceptance }
@@ -161,7 +161,7 @@ extension ClusterState {
         for (index, item) in trash.items.enumerated() {
             guard case .dataset(let settings, let numbers) = item.content else { continue }
             let dataset = datasets[settings.name]
-            let kept = numbers.compactMap { dataset?.version($0) }.filter { $0.isInTrash == true }
+            let kept = numbers.compactMap { dataset?.version($0) }.filter { $0.isInTrash }
             listed.formUnion(kept.map(\.id))
             trash.items[index].content = .dataset(settings: settings, versions: kept.map(\.id.number))
             trash.items[index].size = Self.size(of: kept)
@@ -170,7 +170,7 @@ extension ClusterState {
         let withdrawn = trash.items.filter { item in item.sources.contains { isWithdrawn($0, since: item.removed) } }
         destroy(emptied + withdrawn, "A withdrawal emptied the trash of", by: user, at: time, into: &acceptance)
         for dataset in datasets.all {
-            let new = dataset.versions.filter { $0.isInTrash == true && !listed.contains($0.id) }
+            let new = dataset.versions.filter { $0.isInTrash && !listed.contains($0.id) }
             // The versions of a removed dataset form one item.
             for versions in dataset.removed == nil ? new.map({ [$0] }) : [new] {
                 guard let newest = versions.last else { continue }
@@ -213,14 +213,14 @@ extension ClusterState {
                 }
             let content = TrashItem.Content.work(job: record.id)
             var item = TrashItem(kind, record.activityName, of: record.submitter, content, by: removal.by, at: end)
-            item.size = jobs(in: .trashedChildren(of: record.id)).flatMap(\.goodCheckpoints).reduce(.zero) {
+            item.size = jobs(in: .trashedChildren(of: record.id)).flatMap(\.checkpoints.good).reduce(.zero) {
                 $0 + $1.stored
             }
             item.isOverwritten = removal.isReplaced
             trash.add(item)
-            guard removal.isReplaced == true else { continue }
+            guard removal.isReplaced else { continue }
             let definitions = trash.items.filter {
-                $0.kind == kind && $0.isOverwritten == true && $0.owner == item.owner && $0.name == item.name
+                $0.kind == kind && $0.isOverwritten && $0.owner == item.owner && $0.name == item.name
             }
             let surplus = Array(definitions.dropLast(TrashTable.overwrittenLimit))
             guard !surplus.isEmpty else { continue }

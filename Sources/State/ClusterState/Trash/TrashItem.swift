@@ -1,8 +1,6 @@
 package import JobModel
 
 /// Something that was removed or overwritten, and can be restored until it expires.
-///
-/// Stored since state format 12.
 package struct TrashItem: Sendable, Codable, Equatable {
     /// How long an item stays in the trash.
     package static let lifetime = Duration.seconds(7 * 86400)
@@ -46,7 +44,7 @@ package struct TrashItem: Sendable, Codable, Equatable {
     package internal(set) var size = ByteCount.zero
     package internal(set) var content: Content
     /// True for the former definition of a function, and for the former files of a volume.
-    package internal(set) var isOverwritten: Bool?
+    @OmitEmpty package internal(set) var isOverwritten = false
     /// The data whose withdrawal destroys it; a reference without a number stands for every version.
     var sources: [DatasetReference] = []
 

@@ -31,7 +31,7 @@ extension ClusterState {
         }
         if viewParts == nil { viewParts = SortedMap() }
         jobTable.applyViewChanges(changes.jobs, removing: changes.removed, limits: limits)
-        var removed = changes.removedParts ?? []
+        var removed = changes.removedParts
         if let digests = changes.outdatedDigests.map({ Set($0) }), let viewParts {
             removed += viewParts.filter { digests.contains($0.value.digest) }.map(\.key)
         }

@@ -67,7 +67,7 @@ struct DatasetPurgesSection: ViewSection {
         for dataset in state.datasets.all {
             add(dataset.removed)
             for version in dataset.versions {
-                add(version.isInTrash == true ? nil : version.removed)
+                add(version.isInTrash ? nil : version.removed)
                 add(version.withdrawal?.time)
             }
         }

@@ -7,8 +7,9 @@ extension JobRecord {
 
     /// The nodes that work on the job or keep its checkpoints; a node may be listed twice.
     var viewHolders: [NodeID] {
-        let workers = [node, assignedNode, lease?.node, migration?.source, migration?.destination].compactMap { $0 }
-        return workers + catalog.flatMap { $0.holders + $0.wantedCopies }
+        let workers = [node, assignedNode, lease?.node, migrations.current?.source, migrations.current?.destination]
+            .compactMap { $0 }
+        return workers + checkpoints.catalog.flatMap { $0.holders + $0.wantedCopies }
     }
 
     /// Whether a node works on the job, ran it last, or keeps its checkpoints.

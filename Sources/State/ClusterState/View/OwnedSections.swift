@@ -37,7 +37,8 @@ extension ClusterState {
     package func isVisible(_ job: JobRecord, toOwned node: NodeID, isKnown: Bool) -> Bool {
         guard let user = node.owner else { return false }
         let involvesNode =
-            job.isReportable(by: node) || job.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }
+            job.isReportable(by: node)
+            || job.checkpoints.catalog.contains { ($0.holders + $0.wantedCopies).contains(node) }
         // The node must be able to stop a job of an account that it no longer serves.
         if involvesNode, self.node(node)?.owner != nil, job.state.mayHaveContainer { return true }
         guard job.submitter == user || job.shareAccount == owner(user).account else { return false }

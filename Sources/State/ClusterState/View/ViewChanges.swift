@@ -10,17 +10,17 @@ package struct ViewChanges: Sendable, Codable {
     var jobs: [JobRecord] = []
     /// The jobs that have left the view of an owned node.
     var removed: [JobID] = []
-    private var changedParts: [ViewPart]?
+    @OmitEmpty private var changedParts: [ViewPart] = []
     /// The parts that have left a worker's view.
-    var removedParts: [ViewKey]?
+    @OmitEmpty var removedParts: [ViewKey] = []
     /// The digests of the parts that a reconnecting worker has and must drop.
     var outdatedDigests: [UInt64]?
     var network: NetworkViewChanges?
 
     /// The new and changed parts of a worker's view.
     package var parts: [ViewPart] {
-        get { changedParts ?? [] }
-        set { changedParts = newValue.isEmpty ? nil : newValue }
+        get { changedParts }
+        set { changedParts = newValue }
     }
 
     /// Creates an update that changes nothing.
@@ -33,7 +33,7 @@ package struct ViewChanges: Sendable, Codable {
     package var isDurable: Bool { changesRecords || network?.isDurable == true }
 
     private var changesRecords: Bool {
-        isWhole || rest != nil || !jobs.isEmpty || !removed.isEmpty || !parts.isEmpty || removedParts != nil
+        isWhole || rest != nil || !jobs.isEmpty || !removed.isEmpty || !parts.isEmpty || !removedParts.isEmpty
             || outdatedDigests != nil
     }
 

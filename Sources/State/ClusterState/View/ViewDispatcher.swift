@@ -91,7 +91,7 @@ package struct ViewDispatcher: Sendable {
         }
         let (parts, removed) = try graph.takeBacklog(of: node, encode: encode)
         changes.parts = parts
-        changes.removedParts = removed.isEmpty ? nil : removed
+        changes.removedParts = removed
         let networkView = network.view(for: node)
         // Topics become parts only to share their bytes.
         if subscriber.isNew, parts.contains(where: { !$0.bytes.isEmpty }) {

@@ -13,9 +13,7 @@ package struct VolumeStorage: Sendable, Codable, Equatable {
     /// The quota of new home volumes; zero if they are not created on this storage.
     package var homeQuota = ByteCount.zero
     /// True if this is a node's state folder, which holds the volumes that no other storage can.
-    ///
-    /// Stored since state format 12.
-    package var isAutomatic: Bool?
+    @OmitEmpty package var isAutomatic = false
 
     package init(name: String, path: String) {
         self.name = name
@@ -61,10 +59,8 @@ package struct Volume: Sendable, Codable, Equatable {
         package var used: ByteCount
         package var node: NodeID
         package var time: Timestamp
-        /// True if that node no longer has the volume's folder; otherwise nil.
-        ///
-        /// Stored since state format 12.
-        package var isMissing: Bool?
+        /// True if that node no longer has the volume's folder.
+        @OmitEmpty package var isMissing = false
 
         package init(used: ByteCount, node: NodeID, time: Timestamp) {
             self.used = used
@@ -88,17 +84,11 @@ package struct Volume: Sendable, Codable, Equatable {
     package internal(set) var sites: [SiteID]?
     /// When it was removed; the record stays until its files are deleted.
     var removed: Timestamp?
-    /// True while it is in the trash; otherwise nil.
-    ///
-    /// Stored since state format 12.
-    var isInTrash: Bool?
-    /// True while it is in the trash and collects the files that `volume put` overwrites; otherwise nil.
-    ///
-    /// Stored since state format 12.
-    package internal(set) var collectsFiles: Bool?
+    /// True while it is in the trash.
+    @OmitEmpty var isInTrash = false
+    /// True while it is in the trash and collects the files that `volume put` overwrites.
+    @OmitEmpty package internal(set) var collectsFiles = false
     /// The volume's ID before it was first transferred or removed; its folder is still named after this ID.
-    ///
-    /// Stored since state format 11.
     package internal(set) var firstID: VolumeID?
 
     /// The space in use at the last measurement.
@@ -114,7 +104,7 @@ package struct Volume: Sendable, Codable, Equatable {
 
     /// The state that follows from the volume's usage and quota.
     package var state: State {
-        if removed != nil { return isInTrash == true ? .trashed : .removing }
+        if removed != nil { return isInTrash ? .trashed : .removing }
         if used <= quota { return .ready }
         return used - quota > max(quota, .gibibytes(1)) ? .locked : .full
     }

@@ -232,7 +232,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     ///
     /// A login creates such a home, perhaps before the administrator has named a better storage.
     package var emptyDefaultHomes: [VolumeID] {
-        guard let homeStorage, homeStorage.isAutomatic == true else { return [] }
+        guard let homeStorage, homeStorage.isAutomatic else { return [] }
         return all.filter {
             $0.id.name == VolumeMount.home && $0.storage == homeStorage.name && $0.measurement == nil
                 && $0.quota == homeStorage.homeQuota
@@ -246,9 +246,9 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     private func onlyStorage(for change: VolumeChange) throws(Refusal) -> VolumeStorage {
-        let open = storages.filter { $0.isAutomatic != true && (change.isAdministrator || $0.userLimit > .zero) }
+        let open = storages.filter { !$0.isAutomatic && (change.isAdministrator || $0.userLimit > .zero) }
         if open.count == 1 { return open[0] }
-        if open.isEmpty, let homeStorage, homeStorage.isAutomatic == true { return homeStorage }
+        if open.isEmpty, let homeStorage, homeStorage.isAutomatic { return homeStorage }
         guard open.isEmpty else {
             throw Refusal(.invalid, "Choose a storage with --storage; `godwit volume storage list` shows them.")
         }
@@ -334,7 +334,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
 
     /// The volumes in the trash with the overwritten files of a volume, oldest first.
     package func collectors(of volume: Volume) -> [Volume] {
-        trashed(named: volume.id).filter { $0.collectsFiles == true && $0.storage == volume.storage }
+        trashed(named: volume.id).filter { $0.collectsFiles && $0.storage == volume.storage }
             .sorted { $0.number < $1.number }
     }
 
@@ -352,7 +352,7 @@ package struct VolumeTable: Sendable, Codable, Equatable {
     }
 
     /// The volumes in the trash that have had this ID.
-    package func predecessors(of id: VolumeID) -> [Volume] { trashed(named: id).filter { $0.collectsFiles != true } }
+    package func predecessors(of id: VolumeID) -> [Volume] { trashed(named: id).filter { !$0.collectsFiles } }
 
     private func trashed(named id: VolumeID) -> [Volume] {
         all.filter { $0.id.owner == id.owner && $0.state == .trashed && $0.givenName == id.name }
@@ -399,21 +399,21 @@ package struct VolumeTable: Sendable, Codable, Equatable {
             )
         }
         self[id] = nil
-        if volume.collectsFiles.take() == true { volume.quota = volume.quota + volume.used }
+        if exchange(&volume.collectsFiles, with: false) { volume.quota = volume.quota + volume.used }
         // Under its own name it replaces a volume that the user had, perhaps a home or one beyond the user's limit.
         if name != volume.givenName {
             let change = VolumeChange(new, quota: volume.quota, by: user, isAdministrator: isAdministrator, time: time)
             try requireAllowed(change, on: existingStorage(volume.storage))
         }
         volume.removed = nil
-        volume.isInTrash = nil
+        volume.isInTrash = false
         rename(volume, to: new)
     }
 
     /// Lets a node delete the files of a volume in the trash.
     package mutating func destroy(_ id: VolumeID) {
         guard var volume = self[id], volume.state == .trashed else { return }
-        volume.isInTrash = nil
+        volume.isInTrash = false
         self[id] = volume.measurement == nil ? nil : volume
     }
 

@@ -54,12 +54,8 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
         /// Marked for deletion; `checkpointRetired` removes the entry once the files are gone.
         case retiring
         /// One member's part of a multi-node job's checkpoint, usable once all members have stored theirs.
-        ///
-        /// Stored since state format 10.
         case partial
         /// A user has removed it; it is not used, and keeps its files while it is in the trash.
-        ///
-        /// Stored since state format 12.
         case trashed
     }
 
@@ -79,12 +75,8 @@ package struct CatalogEntry: Sendable, Codable, Equatable {
     /// The job's CPU time at the checkpoint, to which a restore resets its progress.
     package var consumed: Duration
     /// The job's run time at the checkpoint.
-    ///
-    /// Stored since state format 9.
     var runTime: Duration?
     /// The models of the GPUs whose state the checkpoint includes.
-    ///
-    /// Stored since state format 10.
     package var gpuModels: [String]?
     /// The iterations that were complete at the checkpoint.
     package var completedIterations: Int

@@ -78,21 +78,23 @@ extension JobChange {
             throw refuse("checkpoints of gangs, services and jobs with iterations or steps cannot be adopted", discard)
         }
         // A newly found copy replaces an entry that was marked as damaged because its known copies are missing.
-        record.catalog.removeAll { listed in
+        record.checkpoints.catalog.removeAll { listed in
             listed.state == .damaged && copies.contains { $0.generation == listed.generation && $0.seal == listed.seal }
         }
         let entries = merge(copies)
         guard let newest = entries.last else {
             throw refuse("no eligible node has a generation that the catalog lacks", discard)
         }
-        if let own = record.goodCheckpoints.last, own.consumed > newest.consumed, own.taken > newest.taken {
+        if let own = record.checkpoints.good.last, own.consumed > newest.consumed, own.taken > newest.taken {
             throw refuse("its checkpoint \(own.generation) has more progress than the unknown ones", discard)
         }
         // Retire the checkpoints taken since the cluster was restored, so that the job's next recovery does not prefer
         // them.
-        for index in record.catalog.indices where record.catalog[index].taken > newest.taken { retire(index) }
-        record.catalog = (record.catalog + entries).sorted { $0.generation < $1.generation }
-        record.lastGeneration = max(record.lastGeneration, newest.generation)
+        for index in record.checkpoints.catalog.indices where record.checkpoints.catalog[index].taken > newest.taken {
+            retire(index)
+        }
+        record.checkpoints.catalog = (record.checkpoints.catalog + entries).sorted { $0.generation < $1.generation }
+        record.checkpoints.lastGeneration = max(record.checkpoints.lastGeneration, newest.generation)
         if !record.state.mayHaveContainer { record.incarnation = max(record.incarnation, newest.incarnation) }
         emit(.reported(.checkpointed, "Checkpoint \(newest.generation) was adopted by \(user)."))
         let hasRunSince = record.state.mayHaveContainer || record.firstStarted ?? .epoch > newest.taken
@@ -124,7 +126,7 @@ extension JobChange {
             } else {
                 copy.state = .complete
                 copy.copies = nil
-                copy.completedIterations = record.completedIterations
+                copy.completedIterations = record.progress.completedIterations
                 entries.append(copy)
             }
         }

@@ -85,7 +85,7 @@ package enum CheckpointCommand: SubsystemCommand {
         case .restoreFailed(let failure) where failure.code == .checkpointOutdated: 11
         case .barrierReached, .stopForShutdown: 10
         case .requestRestore(_, .some(.beginning), _, _): 7
-        case .restoreFailed(let failure) where failure.hasExternalCause == true: 7
+        case .restoreFailed(let failure) where failure.hasExternalCause: 7
         case .importCheckpoint, .removeCheckpoint, .releaseCheckpoint, .passOver: 6
         case .requestCheckpoint, .requestRestore, .restoreFailed, .beginCheckpoint, .checkpointRecorded,
             .checkpointFailed, .checkpointDamaged, .checkpointRetired:
@@ -186,9 +186,7 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
     /// Whether the images are damaged, so that the generation is never restored again.
     package var isDamaged: Bool
     /// Whether the cause is external and may be temporary, so that the job waits and retries.
-    ///
-    /// Nil means false. Stored since state format 7.
-    package var hasExternalCause: Bool?
+    @OmitEmpty package var hasExternalCause = false
     /// The reason code of the external cause; agents up to release 0.4.0 send no code.
     ///
     /// With `checkpointOutdated`, which requires state format 11, the job restarts from the beginning instead of
@@ -209,7 +207,7 @@ package struct RestoreFailure: Sendable, Codable, Equatable {
         generation: CheckpointGeneration,
         reason: String,
         isDamaged: Bool,
-        hasExternalCause: Bool? = nil,
+        hasExternalCause: Bool = false,
         code: Reason.Code? = nil,
         time: Timestamp
     ) {

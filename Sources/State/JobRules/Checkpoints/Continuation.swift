@@ -4,7 +4,7 @@ import StateCore
 /// A user's request to continue an ended job from its kept checkpoint.
 ///
 /// The job keeps its ID and its number, which its checkpoint, its file journal and its program's memory refer to. The
-/// optional fields are the results of admission, and nil keeps the job's value. Stored since state format 12.
+/// optional fields are the results of admission, and nil keeps the job's value.
 package struct Continuation: Sendable, Codable, Equatable {
     package var job: JobID
     package var by: UserID
@@ -27,7 +27,7 @@ package struct Continuation: Sendable, Codable, Equatable {
     fileprivate func apply(to record: inout JobRecord) {
         if let scheduling { record.specification.scheduling = scheduling }
         if let memory {
-            record.limits.memory = nil
+            record.resources.limits.memory = nil
             record.specification.resources.memory = memory
             if record.specification.resources.maxMemory ?? memory <= memory {
                 record.specification.resources.maxMemory = nil
@@ -40,8 +40,8 @@ package struct Continuation: Sendable, Codable, Equatable {
             record.specification.extraKeys[JobSpecification.StartKey.notAfter.rawValue] = nil
         }
         // The run time falls back to that of the checkpoint, so this makes the whole time limit available.
-        for index in record.catalog.indices { record.catalog[index].runTime = .zero }
-        record.clock = RunClock()
+        for index in record.checkpoints.catalog.indices { record.checkpoints.catalog[index].runTime = .zero }
+        record.accounting.clock = RunClock()
     }
 }
 
@@ -57,20 +57,22 @@ extension JobTable {
         guard let job = records[request.job] else {
             throw Refusal(.notFound, "There is no job \(request.job); its record may have been deleted.")
         }
-        let restarts = mayRestart && job.newestGoodCheckpoint == nil
+        let restarts = mayRestart && job.checkpoints.newestGood == nil
         if !restarts { try JobChange(job, at: request.time, in: cluster).requireContinuable() }
         try requireVolumes(of: job)
         let members = members(of: job.id)
         for record in [job] + members { try requireAddress(of: record, in: cluster) }
         let isThrottled = job.role.isTask && lacksSlot(for: job)
-        let used = job.formerAddress == nil ? [] : usedAddresses
+        let used = job.checkpoints.formerAddress == nil ? [] : usedAddresses
         var acceptance = Acceptance()
         try reopen(job.id, at: request.time, in: cluster, into: &acceptance) { change in
             request.apply(to: &change.record)
             if change.record.address.map({ used.contains($0.address) }) == true { change.record.address = nil }
             guard change.record.role.hasOwnLifecycle else { return }
             change.resume(from: restarts ? .beginning : nil, origin: .newest)
-            if let entry = change.record.resumption { change.emit(.continued(by: request.by, from: entry.generation)) }
+            if let entry = change.record.checkpoints.resumption {
+                change.emit(.continued(by: request.by, from: entry.generation))
+            }
             if isThrottled { change.record.throttle() }
         }
         return acceptance
@@ -89,7 +91,8 @@ extension JobTable {
     /// The members of a gang are connected to each other. Any other job can be restored with a new address.
     private func requireAddress(of job: JobRecord, in cluster: JobContext) throws(Refusal) {
         if let network = job.specification.network { try requireFree(network, for: job.submitter, in: cluster) }
-        guard job.role == .member, let address = job.formerAddress?.address, usedAddresses.contains(address) else {
+        guard job.role == .member, let address = job.checkpoints.formerAddress?.address, usedAddresses.contains(address)
+        else {
             return
         }
         throw Refusal(
@@ -179,11 +182,11 @@ extension JobChange {
             throw refuse("only a job that has ended is continued", "`godwit job restore` resumes a suspended one.")
         }
         let remedy = "Without --from-checkpoint, it runs again from the beginning."
-        guard let newest = record.newestGoodCheckpoint else { throw refuse("it has no checkpoint", remedy) }
+        guard let newest = record.checkpoints.newestGood else { throw refuse("it has no checkpoint", remedy) }
         guard !record.isInDoubt else {
             throw refuse("its result is in doubt", "If its files are right, `godwit job accept` continues it.")
         }
-        guard !record.goodCheckpoints.contains(where: nodes.hasLiveCopy) else { return }
+        guard !record.checkpoints.good.contains(where: nodes.hasLiveCopy) else { return }
         throw refuse(
             "checkpoint \(newest.generation) is on \(Self.names(newest.holders)), which is unavailable",
             "Try again when that node is back. \(remedy)"
@@ -193,21 +196,21 @@ extension JobChange {
     /// Undoes the job's end, and forgets what belonged to its last run.
     fileprivate mutating func reopen() {
         record.ended = nil
-        record.address = record.formerAddress.take()
-        record.readmitted = time
-        record.crashLoopCount = 0
-        record.failedRestores = []
-        record.keptOutput = nil
-        record.outputWarning = nil
-        record.memoryShortage = nil
+        record.address = record.checkpoints.formerAddress.take()
+        record.blockers.readmitted = time
+        record.attempts.crashLoopCount = 0
+        record.checkpoints.failedRestores = []
+        record.result.keptOutput = nil
+        record.result.outputWarning = nil
+        record.resources.memoryShortage = nil
         record.flow?.block = nil
         record.datasets?.denial = nil
         record.datasets?.firstUse = nil
         record.datasets?.isRecorded = false
         // The capacity that a deadline was guaranteed has been given up.
-        let outcome = record.metDeadline
+        let outcome = record.progress.metDeadline
         if record.specification.objective != nil { record.forgetVerdict() }
-        record.metDeadline = outcome
+        record.progress.metDeadline = outcome
         enter(record.role.isRunnable ? .suspended : .queued, "Is being continued.")
     }
 }

@@ -16,18 +16,20 @@ extension JobChange {
             stops = requestStops
             isRequested = true
         }
-        record.lastGeneration = record.lastGeneration.next
-        record.openCheckpoint = OpenCheckpoint(
-            generation: record.lastGeneration,
+        record.checkpoints.lastGeneration = record.checkpoints.lastGeneration.next
+        record.checkpoints.open = OpenCheckpoint(
+            generation: record.checkpoints.lastGeneration,
             began: time,
             stops: stops,
             isRequested: isRequested
         )
-        enter(.checkpointing, "Checkpoint \(record.lastGeneration) is being taken.")
+        enter(.checkpointing, "Checkpoint \(record.checkpoints.lastGeneration) is being taken.")
     }
 
     mutating func recordCheckpoint(_ entry: CatalogEntry) throws(Refusal) {
-        guard entry.generation <= record.lastGeneration, entry.generation > CheckpointGeneration(rawValue: 0) else {
+        guard entry.generation <= record.checkpoints.lastGeneration,
+            entry.generation > CheckpointGeneration(rawValue: 0)
+        else {
             throw Refusal(.invalid, "Checkpoint \(entry.generation) of job \(record.id) was never begun.")
         }
         guard record.checkpoint(entry.generation) == nil else {
@@ -37,20 +39,22 @@ extension JobChange {
         entry.state = record.role.hasOwnLifecycle ? .complete : .partial
         entry.damage = nil
         entry.copies = nil
-        entry.runTime = record.clock?.elapsed(at: entry.taken)
+        entry.runTime = record.accounting.clock?.elapsed(at: entry.taken)
         entry.gpuModels = record.specification.resources.checkpointsGPUs ? record.assignment?.gpus?.models : nil
         entry.platform = nodes[entry.node]?.platform
         // A checkpoint of an earlier iteration, or one that was aborted by the job's end, is never restored.
-        if record.state.isFinal || entry.completedIterations != record.completedIterations { entry.state = .retiring }
-        record.catalog.append(entry)
-        record.catalog.sort { $0.generation < $1.generation }
+        if record.state.isFinal || entry.completedIterations != record.progress.completedIterations {
+            entry.state = .retiring
+        }
+        record.checkpoints.catalog.append(entry)
+        record.checkpoints.catalog.sort { $0.generation < $1.generation }
         // This job may be a member of a gang (multi-node job). The gang then finishes the checkpoint, once all members
         // have stored their parts.
         guard record.role.hasOwnLifecycle else { return }
-        let open = record.openCheckpoint?.generation == entry.generation ? record.openCheckpoint : nil
+        let open = record.checkpoints.open?.generation == entry.generation ? record.checkpoints.open : nil
         applyCheckpointRetention()
-        record.lastCheckpointAttempt = time
-        record.failedCheckpoints = nil
+        record.checkpoints.lastAttempt = time
+        record.checkpoints.failures = nil
         emit(.checkpointed(entry))
         if let open, record.state == .checkpointing { closeCheckpoint(open, with: entry) }
     }
@@ -58,7 +62,7 @@ extension JobChange {
     /// Finishes a recorded checkpoint: the job keeps running or, if the checkpoint stopped it, is suspended or
     /// requeued.
     mutating func closeCheckpoint(_ open: OpenCheckpoint, with entry: CatalogEntry) {
-        record.openCheckpoint = nil
+        record.checkpoints.open = nil
         var requeues = false
         var preemptedBy: JobID?
         if open.isRequested, case .checkpoint(let stops, _, let requestRequeues, let other) = record.request,
@@ -70,12 +74,12 @@ extension JobChange {
         }
         guard open.stops else { return enter(.running, record.runningMessage) }
         record.lastExit = open.exit ?? record.lastExit
-        record.ledger.finishContainer()
+        record.progress.ledger.finishContainer()
         fallBack(to: entry)
         record.incarnationStarted = nil
-        record.resumption = nil
-        record.crashLoopCount = 0
-        if requeues, record.memoryShortage?.nextLimit != nil {
+        record.checkpoints.resumption = nil
+        record.attempts.crashLoopCount = 0
+        if requeues, record.resources.memoryShortage?.nextLimit != nil {
             let why = "It was stopped with checkpoint \(entry.generation), to wait for more memory."
             return requeueToRestore(from: entry, because: why)
         }
@@ -96,12 +100,12 @@ extension JobChange {
         reason: String,
         isInterrupted: Bool
     ) throws(Refusal) {
-        guard let open = record.openCheckpoint, open.generation == generation, record.state == .checkpointing else {
+        guard let open = record.checkpoints.open, open.generation == generation, record.state == .checkpointing else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not being taken.")
         }
-        record.openCheckpoint = nil
-        record.lastCheckpointAttempt = time
-        if !isInterrupted { record.failedCheckpoints = (record.failedCheckpoints ?? 0) + 1 }
+        record.checkpoints.open = nil
+        record.checkpoints.lastAttempt = time
+        if !isInterrupted { record.checkpoints.failures = (record.checkpoints.failures ?? 0) + 1 }
         if open.isRequested, !isInterrupted { record.request = nil }
         emit(.checkpointFailed(generation, reason))
         if open.stops, record.specification.isWorkspace { record.flow?.instance?.lastFailure = reason }
@@ -119,39 +123,42 @@ extension JobChange {
     }
 
     mutating func checkpointDamaged(_ generation: CheckpointGeneration, reason: String) throws(Refusal) {
-        guard let index = record.catalog.firstIndex(where: { $0.generation == generation }) else {
+        guard let index = record.checkpoints.catalog.firstIndex(where: { $0.generation == generation }) else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not in the catalog.")
         }
-        guard record.catalog[index].state == .complete else { return }
-        record.catalog[index].state = .damaged
-        record.catalog[index].damage = reason
+        guard record.checkpoints.catalog[index].state == .complete else { return }
+        record.checkpoints.catalog[index].state = .damaged
+        record.checkpoints.catalog[index].damage = reason
         emit(.checkpointDamaged(generation, reason))
-        if record.state == .queued, let resumption = record.resumption, resumption.generation == generation {
+        if record.state == .queued, let resumption = record.checkpoints.resumption, resumption.generation == generation
+        {
             chooseFallback(after: resumption, because: "Checkpoint \(generation) is damaged.")
         }
     }
 
     mutating func checkpointRetired(_ generation: CheckpointGeneration) throws(Refusal) {
-        guard let index = record.catalog.firstIndex(where: { $0.generation == generation }) else {
+        guard let index = record.checkpoints.catalog.firstIndex(where: { $0.generation == generation }) else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not in the catalog.")
         }
-        guard record.catalog[index].state == .retiring else {
+        guard record.checkpoints.catalog[index].state == .retiring else {
             throw refuse("checkpoint \(generation) is not marked for deletion", "Delete only retiring checkpoints.")
         }
-        guard record.catalog[index].copies == nil else {
+        guard record.checkpoints.catalog[index].copies == nil else {
             throw refuse("checkpoint \(generation) has copies", "Report the deletion of each copy separately.")
         }
-        record.catalog.remove(at: index)
+        record.checkpoints.catalog.remove(at: index)
     }
 
     mutating func restoreFailed(_ failure: RestoreFailure) throws(Refusal) {
         try require(failure.incarnation)
-        guard record.state == .restoring || (record.state == .stopping && record.resumption != nil),
-            let resumption = record.resumption, resumption.generation == failure.generation
+        guard record.state == .restoring || (record.state == .stopping && record.checkpoints.resumption != nil),
+            let resumption = record.checkpoints.resumption, resumption.generation == failure.generation
         else { throw Refusal(.stale, "Job \(record.id) is not being restored from checkpoint \(failure.generation).") }
-        if failure.isDamaged, let index = record.catalog.firstIndex(where: { $0.generation == failure.generation }) {
-            record.catalog[index].state = .damaged
-            record.catalog[index].damage = failure.reason
+        if failure.isDamaged,
+            let index = record.checkpoints.catalog.firstIndex(where: { $0.generation == failure.generation })
+        {
+            record.checkpoints.catalog[index].state = .damaged
+            record.checkpoints.catalog[index].damage = failure.reason
         }
         if record.role == .member { return memberRestoreFailed(failure) }
         // The job's history already describes the damage.
@@ -167,7 +174,7 @@ extension JobChange {
             return handleContainerEnd(.notStarted(reason: failure.reason))
         }
         if failure.code == .checkpointOutdated { return dropOutdatedCheckpoints(because: failure.reason) }
-        guard failure.hasExternalCause == true, !record.isReplaceable else {
+        guard failure.hasExternalCause, !record.isReplaceable else {
             return chooseFallback(after: resumption, because: event.message)
         }
         // The job stays assigned to the node that has the checkpoint's files.
@@ -182,7 +189,7 @@ extension JobChange {
     /// Starts the job from the beginning, without using a retry, because its files no longer match its checkpoints.
     mutating func dropOutdatedCheckpoints(because why: String) {
         trigger = Reason(.checkpointOutdated, node: record.node)
-        record.restoreRetry = nil
+        record.checkpoints.restoreRetry = nil
         if record.instance != nil { return startCold(because: why) }
         restartFromBeginning { .restartsForChangedFiles(because: why, $0) }
     }
@@ -191,7 +198,7 @@ extension JobChange {
     ///
     /// The history gets one event for each kind of problem, while the job's message always shows the latest failure.
     mutating func requeueWithBackoff(_ reason: String, _ event: JobEvent) {
-        let previous = record.restoreRetry
+        let previous = record.checkpoints.restoreRetry
         let code = event.reason?.code
         // Before state format 10 a retry has no reason code, so compare the messages, as release 0.4.0 does.
         // Replicas of all releases must record the same events.
@@ -204,7 +211,7 @@ extension JobChange {
             tries: (previous?.tries ?? 0) + 1,
             code: has(.storedReasons) ? code : nil
         )
-        record.restoreRetry = retryState
+        record.checkpoints.restoreRetry = retryState
         if abandonRestore(after: retryState) { return }
         requeue(event.message, notBefore: time + retryState.backoff)
         if isNewCause { emit(event) }
@@ -212,7 +219,9 @@ extension JobChange {
 
     /// Skips a checkpoint that no node can restore.
     mutating func skipCheckpoint(_ generation: CheckpointGeneration, because reason: String) throws(Refusal) {
-        guard record.state == .queued, let resumption = record.resumption, resumption.generation == generation else {
+        guard record.state == .queued, let resumption = record.checkpoints.resumption,
+            resumption.generation == generation
+        else {
             throw Refusal(.stale, "Job \(record.id) does not wait to resume from checkpoint \(generation).")
         }
         record.assignment = nil
@@ -229,47 +238,47 @@ extension JobChange {
         if record.instance != nil { return startCold(because: why) }
         // The gang chooses one generation for all its members.
         guard record.role.hasOwnLifecycle else { return }
-        record.failedRestores.append(failed.generation)
+        record.checkpoints.failedRestores.append(failed.generation)
         let retriesAllCheckpoints = retriesBlockedRestores && failed.origin == .recovery
         // While all checkpoints are being retried, the retry state is kept, because it counts the attempts for the
         // backoff.
-        if !retriesAllCheckpoints { record.restoreRetry = nil }
+        if !retriesAllCheckpoints { record.checkpoints.restoreRetry = nil }
         record.incarnationStarted = nil
         if failed.origin != .named, let entry = newestRestorable(before: failed.generation) {
             fallBack(to: entry)
-            record.resumption = Resumption(generation: entry.generation, origin: failed.origin)
+            record.checkpoints.resumption = Resumption(generation: entry.generation, origin: failed.origin)
             let event = JobEvent.fallsBackToOlderCheckpoint(entry.generation, because: why)
             // Only the first round of attempts is recorded in the history.
-            if record.restoreRetry == nil { emit(event) }
+            if record.checkpoints.restoreRetry == nil { emit(event) }
             return requeue(event.message)
         }
-        record.resumption = nil
+        record.checkpoints.resumption = nil
         if retriesAllCheckpoints, let checkpointOnLostNode {
             return waitForNode(with: checkpointOnLostNode, because: why)
         }
         // Each attempt to restore a GPU job occupies a GPU and briefly runs some of the job's threads. So give up after
         // three rounds through the checkpoints.
-        if record.specification.resources.checkpointsGPUs, let retryState = record.restoreRetry,
+        if record.specification.resources.checkpointsGPUs, let retryState = record.checkpoints.restoreRetry,
             retryState.code == .restoreFailed, retryState.tries >= 2
         {
-            record.restoreRetry = nil
+            record.checkpoints.restoreRetry = nil
             return enter(.suspended, .restoreAbandoned(record, because: why))
         }
         if retriesAllCheckpoints {
             // An undamaged checkpoint may become restorable later, so the next round starts with the newest.
-            record.failedRestores = []
+            record.checkpoints.failedRestores = []
             if let entry = newestRestorable(before: nil) {
                 fallBack(to: entry)
                 let resumption = Resumption(generation: entry.generation, origin: .recovery)
-                record.resumption = resumption
+                record.checkpoints.resumption = resumption
                 return requeueWithBackoff(why, .restorePostponed(record, resumption, .restoreFailed, why))
             }
-            record.restoreRetry = nil
+            record.checkpoints.restoreRetry = nil
         }
         if suspendIfCatalogIsStale(after: failed, because: why) { return }
         if failed.origin == .recovery {
-            let lost = lostWork(since: record.iterationBase, isAlwaysReported: true)
-            fallBack(to: record.iterationBase)
+            let lost = lostWork(since: record.progress.iterationBase, isAlwaysReported: true)
+            fallBack(to: record.progress.iterationBase)
             requeue(.restartsWithoutOlderCheckpoint(because: why, lost))
         } else {
             enter(.suspended, .restoreAbandoned(record, because: why))
@@ -278,9 +287,10 @@ extension JobChange {
 
     /// The newest complete generation before `bound` that is on a live node and has not failed to restore.
     func newestRestorable(before bound: CheckpointGeneration?) -> CatalogEntry? {
-        record.catalog.last { entry in
-            entry.state == .complete && nodes.hasLiveCopy(entry) && !record.failedRestores.contains(entry.generation)
-                && entry.completedIterations == record.completedIterations
+        record.checkpoints.catalog.last { entry in
+            entry.state == .complete && nodes.hasLiveCopy(entry)
+                && !record.checkpoints.failedRestores.contains(entry.generation)
+                && entry.completedIterations == record.progress.completedIterations
                 && bound.map { entry.generation < $0 } ?? true
         }
     }
@@ -292,30 +302,37 @@ extension JobChange {
     /// none would ever be replicated. An ended job keeps one generation.
     mutating func applyCheckpointRetention(generations: Int? = nil) {
         let rules = record.specification.checkpoint
-        let complete = record.catalog.filter { $0.state == .complete }
+        let complete = record.checkpoints.catalog.filter { $0.state == .complete }
         let wanted = generations ?? (record.state.isFinal ? 1 : rules.generations)
         let surplus = complete.count - wanted
         // The trash keeps a checkpoint no longer than the job would have.
-        let usable = record.catalog.indices.filter { [.complete, .trashed].contains(record.catalog[$0].state) }
-        for index in usable.dropLast(max(0, wanted)) where record.catalog[index].state == .trashed { retire(index) }
+        let usable = record.checkpoints.catalog.indices.filter {
+            [.complete, .trashed].contains(record.checkpoints.catalog[$0].state)
+        }
+        for index in usable.dropLast(max(0, wanted)) where record.checkpoints.catalog[index].state == .trashed {
+            retire(index)
+        }
         guard record.role.hasOwnLifecycle, surplus > 0 || rules.spaceLimit != nil else { return }
         let newestSafe = complete.last { $0.isSafe(replicas: rules.replicas) }?.generation
         let beingCopied = complete.first { entry in
             !entry.wantedCopies.isEmpty && newestSafe.map { $0 < entry.generation } ?? true
         }?.generation
         // The generation that a queued job is about to restore is kept too, whatever its age.
-        let kept = [record.resumption?.generation, newestSafe, beingCopied].compactMap { $0 }
+        let kept = [record.checkpoints.resumption?.generation, newestSafe, beingCopied].compactMap { $0 }
         if surplus > 0 {
             let oldestKept = complete[surplus].generation
-            for index in record.catalog.indices
-            where record.catalog[index].generation < oldestKept && !kept.contains(record.catalog[index].generation) {
+            for index in record.checkpoints.catalog.indices
+            where record.checkpoints.catalog[index].generation < oldestKept
+                && !kept.contains(record.checkpoints.catalog[index].generation)
+            {
                 retire(index)
             }
         }
         guard let limit = rules.spaceLimit else { return }
-        for index in record.catalog.indices where CatalogEntry.diskSpaceUsed(by: record.goodCheckpoints) > limit {
-            let entry = record.catalog[index]
-            guard entry.state == .complete, entry.generation != record.newestGoodCheckpoint?.generation,
+        for index in record.checkpoints.catalog.indices
+        where CatalogEntry.diskSpaceUsed(by: record.checkpoints.good) > limit {
+            let entry = record.checkpoints.catalog[index]
+            guard entry.state == .complete, entry.generation != record.checkpoints.newestGood?.generation,
                 !kept.contains(entry.generation)
             else { continue }
             retire(index)
@@ -324,10 +341,11 @@ extension JobChange {
 
     /// Retires an unneeded generation, because a node that holds it is short of disk space.
     mutating func release(_ generation: CheckpointGeneration, from node: NodeID, because why: String) throws(Refusal) {
-        guard let index = record.catalog.firstIndex(where: { $0.generation == generation }),
-            record.catalog[index].state == .complete, record.catalog[index].holders.contains(node)
+        guard let index = record.checkpoints.catalog.firstIndex(where: { $0.generation == generation }),
+            record.checkpoints.catalog[index].state == .complete,
+            record.checkpoints.catalog[index].holders.contains(node)
         else { throw Refusal(.stale, "Node \(node) does not hold checkpoint \(generation) of job \(record.id).") }
-        guard !record.isNeeded(record.catalog[index]) else {
+        guard !record.isNeeded(record.checkpoints.catalog[index]) else {
             throw refuse("checkpoint \(generation) is needed", "Delete a different checkpoint.")
         }
         retire(index)
@@ -336,14 +354,16 @@ extension JobChange {
 
     /// Moves a complete generation to the trash, and marks any other for deletion.
     mutating func trash(_ index: Int) {
-        let isKept = has(.trash) && record.catalog[index].state == .complete
+        let isKept = has(.trash) && record.checkpoints.catalog[index].state == .complete
         retire(index)
-        if isKept { record.catalog[index].state = .trashed }
+        if isKept { record.checkpoints.catalog[index].state = .trashed }
     }
 
     /// Marks a generation for deletion by its holders, and cancels its pending copies.
     mutating func retire(_ index: Int) {
-        record.catalog[index].state = .retiring
-        if record.catalog[index].copies != nil { record.catalog[index].changeCopies { $0.wanted = [] } }
+        record.checkpoints.catalog[index].state = .retiring
+        if record.checkpoints.catalog[index].copies != nil {
+            record.checkpoints.catalog[index].changeCopies { $0.wanted = [] }
+        }
     }
 }

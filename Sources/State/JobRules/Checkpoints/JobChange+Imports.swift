@@ -69,8 +69,8 @@ extension JobChange {
                 "The checkpoint was taken after \(entry.completedIterations) iterations, and the job has \(record.totalIterations)."
             )
         }
-        record.completedIterations = entry.completedIterations
-        record.ledger.rollBack(to: entry.consumed)
+        record.progress.completedIterations = entry.completedIterations
+        record.progress.ledger.rollBack(to: entry.consumed)
         record.incarnation = entry.incarnation
         append(entry)
         enter(.suspended, .imported(record, with: entry, by: user))
@@ -82,17 +82,17 @@ extension JobChange {
         try record.requireSingleContainer()
         try record.requireNotService("given a checkpoint")
         try requireLive(else: "import the checkpoint as a job of its own.")
-        guard entry.generation == record.lastGeneration.next else {
+        guard entry.generation == record.checkpoints.lastGeneration.next else {
             throw Refusal(
                 .stale,
                 "Checkpoint \(entry.generation) of job '\(record.specification.name)' cannot be the next one after "
-                    + "\(record.lastGeneration). Import it again."
+                    + "\(record.checkpoints.lastGeneration). Import it again."
             )
         }
-        guard entry.completedIterations == record.completedIterations else {
+        guard entry.completedIterations == record.progress.completedIterations else {
             throw refuse(
                 "the checkpoint belongs to its iteration \(entry.completedIterations + 1), and iteration "
-                    + "\(record.completedIterations + 1) is next",
+                    + "\(record.progress.completedIterations + 1) is next",
                 "Import it as a job of its own."
             )
         }
@@ -106,8 +106,8 @@ extension JobChange {
         entry.state = .complete
         entry.damage = nil
         entry.copies = nil
-        record.catalog.append(entry)
-        record.lastGeneration = entry.generation
+        record.checkpoints.catalog.append(entry)
+        record.checkpoints.lastGeneration = entry.generation
         if has(.resultDoubts) { record.changeDoubts { $0.imported = entry.generation } }
     }
 
@@ -116,22 +116,23 @@ extension JobChange {
     {
         try record.requireNotGangMember("stripped of a checkpoint")
         let name = record.specification.name
-        guard let index = record.catalog.firstIndex(where: { $0.generation == generation && $0.isPresent }) else {
-            let generations = record.catalog.filter(\.isPresent).map { "\($0.generation)" }
+        guard let index = record.checkpoints.catalog.firstIndex(where: { $0.generation == generation && $0.isPresent })
+        else {
+            let generations = record.checkpoints.catalog.filter(\.isPresent).map { "\($0.generation)" }
             throw Refusal(
                 .notFound,
                 "'\(name)' has no checkpoint \(generation)."
                     + (generations.isEmpty ? "" : " It has \(generations.joined(separator: ", ")).")
             )
         }
-        let isUsed = record.resumption?.generation == generation
+        let isUsed = record.checkpoints.resumption?.generation == generation
         if isUsed, record.state == .restoring || record.state == .starting {
             throw refuse("it is being restored from checkpoint \(generation)", "Try again when it runs.")
         }
         let isAwaited = isUsed && record.state == .queued
         let isLast =
             (record.state == .suspended || record.state.isFinal)
-            && record.goodCheckpoints.map(\.generation) == [generation]
+            && record.checkpoints.good.map(\.generation) == [generation]
         guard isForced || !(isAwaited || isLast) else {
             throw refuse(
                 isAwaited
@@ -143,7 +144,9 @@ extension JobChange {
         trash(index)
         let event = JobEvent.checkpointRemoved(generation, by: user)
         emit(event)
-        if isAwaited, let resumption = record.resumption { chooseFallback(after: resumption, because: event.message) }
+        if isAwaited, let resumption = record.checkpoints.resumption {
+            chooseFallback(after: resumption, because: event.message)
+        }
     }
 }
 

@@ -9,7 +9,7 @@ extension JobRecord {
     package static let checkpointKeepTime = Duration.seconds(7 * 86400)
 
     /// Whether the job has ended and still has a checkpoint that is not marked for deletion.
-    package var keepsCheckpoint: Bool { state.isFinal && catalog.contains { $0.state != .retiring } }
+    package var keepsCheckpoint: Bool { state.isFinal && checkpoints.catalog.contains { $0.state != .retiring } }
 
     /// When the checkpoint of an ended job is deleted; nil if it has none.
     package var checkpointKeptUntil: Timestamp? { keepsCheckpoint ? ended.map { $0 + Self.checkpointKeepTime } : nil }
@@ -40,9 +40,9 @@ extension JobRecord {
         if keepsCheckpoint {
             groups.append(.keepingCheckpoint)
             if needsFiles { groups.append(.needingFiles) }
-            if formerAddress != nil { groups.append(.withFormerAddress) }
+            if checkpoints.formerAddress != nil { groups.append(.withFormerAddress) }
         }
-        let awaitsAcceptance = state.isFinal && doubts?.isKept == true && role.hasOwnLifecycle
+        let awaitsAcceptance = state.isFinal && result.doubts?.isKept == true && role.hasOwnLifecycle
         if awaitsAcceptance {
             groups.append(.awaitingAcceptance)
             if needsFiles, !keepsCheckpoint { groups.append(.needingFiles) }
@@ -63,15 +63,16 @@ extension JobChange {
         if !has(.keptCheckpoints) || record.role.hasOwnLifecycle {
             let keeps =
                 has(.keptCheckpoints) && event.kind != .completed && record.isContinuable || record.flow?.removal != nil
-            let trashed = record.catalog.filter { $0.state == .trashed }.map(\.generation)
+            let trashed = record.checkpoints.catalog.filter { $0.state == .trashed }.map(\.generation)
             let usable = keeps ? continuableGenerations + trashed : []
-            for index in record.catalog.indices where !usable.contains(record.catalog[index].generation) {
+            for index in record.checkpoints.catalog.indices
+            where !usable.contains(record.checkpoints.catalog[index].generation) {
                 retire(index)
             }
             applyCheckpointRetention(generations: 1)
         }
-        guard let entry = record.newestGoodCheckpoint else { return event }
-        record.formerAddress = record.address
+        guard let entry = record.checkpoints.newestGood else { return event }
+        record.checkpoints.formerAddress = record.address
         guard record.isContinuable, record.datasets?.denial == nil, !record.isInDoubt else { return event }
         let advice =
             "Until \((time + JobRecord.checkpointKeepTime).secondsText), `\(record.continueCommand)\(option(after: event))` "
@@ -81,7 +82,7 @@ extension JobChange {
 
     /// The complete generations of the current iteration, without those that an OOM kill has spoilt if others exist.
     private var continuableGenerations: [CheckpointGeneration] {
-        let current = record.goodCheckpoints.filter { $0.completedIterations == record.completedIterations }
+        let current = record.checkpoints.good.filter { $0.completedIterations == record.progress.completedIterations }
         let unspoilt = current.filter(precedesOOMKill)
         return (unspoilt.isEmpty ? current : unspoilt).map(\.generation)
     }
@@ -132,7 +133,7 @@ extension JobTable {
         guard let id = child.parent, let parent = records[id], parent.role == .array || parent.role == .workflow,
             case let hasKept = count(of: .keptChildren(of: id)) > 0, hasKept != (parent.flow?.hasKeptChildren == true)
         else { return }
-        records[id]?.flow?.hasKeptChildren = hasKept ? true : nil
+        records[id]?.flow?.hasKeptChildren = hasKept
         acceptance.changed.append(id)
     }
 }

@@ -9,26 +9,25 @@ package struct CheckpointCopies: Sendable, Codable, Equatable {
     package internal(set) var wanted: [NodeID] = []
     /// The nodes that could not store a copy, sorted.
     package internal(set) var declined: [NodeID] = []
-    /// When and how often each node in ``declined`` refused; nil in state that an older release wrote.
-    package internal(set) var declines: [CopyDecline]?
+    /// When and how often each node in ``declined`` refused, where that is known.
+    @OmitEmpty package internal(set) var declines: [CopyDecline] = []
 
     init(holders: [NodeID]) { self.holders = holders }
 
     /// A node's latest refusal of a copy; nil if none is recorded.
-    package func decline(of node: NodeID) -> CopyDecline? { declines?.first { $0.node == node } }
+    package func decline(of node: NodeID) -> CopyDecline? { declines.first { $0.node == node } }
 
     mutating func noteDecline(of node: NodeID, at time: Timestamp) {
         let count = decline(of: node)?.count ?? 0
         forgetDecline(of: node)
         declined = (declined + [node]).sorted()
-        let all = (declines ?? []) + [CopyDecline(node: node, last: time, count: count + 1)]
+        let all = declines + [CopyDecline(node: node, last: time, count: count + 1)]
         declines = all.sorted { $0.node < $1.node }
     }
 
     mutating func forgetDecline(of node: NodeID) {
         declined.removeAll { $0 == node }
-        declines?.removeAll { $0.node == node }
-        if declines?.isEmpty == true { declines = nil }
+        declines.removeAll { $0.node == node }
     }
 }
 

@@ -8,7 +8,7 @@ extension JobChange {
     /// Replaces the list of nodes that are asked to fetch a copy.
     mutating func placeCopies(of generation: CheckpointGeneration, on wanted: [NodeID]) throws(Refusal) {
         let index = try catalogIndex(of: generation)
-        let entry = record.catalog[index]
+        let entry = record.checkpoints.catalog[index]
         guard entry.state == .complete, entry.seal != nil else {
             throw refuse(
                 "checkpoint \(generation) is \(entry.seal == nil ? "not encrypted" : entry.state.rawValue)",
@@ -19,19 +19,19 @@ extension JobChange {
             throw Refusal(.notFound, "There is no node \(node) that could keep a copy.")
         }
         let newHolders = Set(wanted).subtracting(entry.holders).sorted()
-        record.catalog[index].changeCopies { $0.wanted = newHolders }
+        record.checkpoints.catalog[index].changeCopies { $0.wanted = newHolders }
     }
 
     /// Records that a node has a durable copy.
     mutating func copyHeld(of generation: CheckpointGeneration, by node: NodeID) throws(Refusal) {
         let index = try catalogIndex(of: generation)
-        let entry = record.catalog[index]
+        let entry = record.checkpoints.catalog[index]
         guard !entry.holders.contains(node) else {
             throw Refusal(.stale, "Node \(node) already has checkpoint \(generation).")
         }
         guard nodes[node]?.state.isLive == true else { throw Refusal(.stale, "Node \(node) is no longer available.") }
         // The copy need not have been requested: a node also reports the files that it fetched for a restore.
-        record.catalog[index].changeCopies { copies in
+        record.checkpoints.catalog[index].changeCopies { copies in
             copies.holders.append(node)
             copies.wanted.removeAll { $0 == node }
             copies.forgetDecline(of: node)
@@ -42,11 +42,11 @@ extension JobChange {
     /// Records that a node cannot store the copy that it was asked to fetch.
     mutating func copyDeclined(of generation: CheckpointGeneration, by node: NodeID, reason: String) throws(Refusal) {
         let index = try catalogIndex(of: generation)
-        guard record.catalog[index].wantedCopies.contains(node) else {
+        guard record.checkpoints.catalog[index].wantedCopies.contains(node) else {
             throw Refusal(.stale, "Node \(node) is not asked to keep checkpoint \(generation).")
         }
-        let hasDeclinedBefore = record.catalog[index].copies?.declined.contains(node) == true
-        record.catalog[index].changeCopies { copies in
+        let hasDeclinedBefore = record.checkpoints.catalog[index].copies?.declined.contains(node) == true
+        record.checkpoints.catalog[index].changeCopies { copies in
             copies.wanted.removeAll { $0 == node }
             copies.noteDecline(of: node, at: time)
         }
@@ -57,16 +57,16 @@ extension JobChange {
     /// Drops a node's corrupt copy, or marks the checkpoint as damaged if that copy was the only one.
     mutating func copyDamaged(of generation: CheckpointGeneration, on node: NodeID, reason: String) throws(Refusal) {
         let index = try catalogIndex(of: generation)
-        let entry = record.catalog[index]
+        let entry = record.checkpoints.catalog[index]
         guard entry.holders.contains(node) else {
             throw Refusal(.stale, "Node \(node) is not known to have checkpoint \(generation).")
         }
         guard entry.holders.count > 1 else { return try checkpointDamaged(generation, reason: reason) }
         forgetCopy(of: index, on: node)
         guard entry.state == .complete else { return }
-        emit(.copyDamaged(record.catalog[index], on: node, reason))
+        emit(.copyDamaged(record.checkpoints.catalog[index], on: node, reason))
         fallBackIfUnavailable(
-            record.catalog[index],
+            record.checkpoints.catalog[index],
             because: "The copy of checkpoint \(generation) on node \(node) is damaged."
         )
     }
@@ -74,12 +74,12 @@ extension JobChange {
     /// Removes a node's copy from the catalog; a node deletes all files that the catalog does not list for it.
     mutating func copyGone(of generation: CheckpointGeneration, from node: NodeID) throws(Refusal) {
         let index = try catalogIndex(of: generation)
-        let entry = record.catalog[index]
+        let entry = record.checkpoints.catalog[index]
         guard entry.holders.contains(node) || entry.wantedCopies.contains(node) else {
             throw Refusal(.stale, "Node \(node) is not known to have checkpoint \(generation).")
         }
         if entry.state == .retiring, entry.holders == [node] {
-            record.catalog.remove(at: index)
+            record.checkpoints.catalog.remove(at: index)
             return
         }
         let otherHolders = entry.holders.filter { $0 != node }
@@ -91,9 +91,13 @@ extension JobChange {
 
     /// Forgets the copies on a node that has left the cluster, and the generations that were only there.
     mutating func forgetFiles(of node: NodeID) {
-        for index in record.catalog.indices.reversed() {
-            let entry = record.catalog[index]
-            if entry.holders == [node] { record.catalog.remove(at: index) } else { forgetCopy(of: index, on: node) }
+        for index in record.checkpoints.catalog.indices.reversed() {
+            let entry = record.checkpoints.catalog[index]
+            if entry.holders == [node] {
+                record.checkpoints.catalog.remove(at: index)
+            } else {
+                forgetCopy(of: index, on: node)
+            }
         }
     }
 
@@ -101,15 +105,20 @@ extension JobChange {
     ///
     /// If the node returns, it deletes them without being asked.
     mutating func forgetRetiringFiles(of node: NodeID) {
-        for index in record.catalog.indices.reversed() where record.catalog[index].state == .retiring {
-            let entry = record.catalog[index]
+        for index in record.checkpoints.catalog.indices.reversed()
+        where record.checkpoints.catalog[index].state == .retiring {
+            let entry = record.checkpoints.catalog[index]
             guard entry.copies != nil, entry.holders.contains(node) else { continue }
-            if entry.holders == [node] { record.catalog.remove(at: index) } else { forgetCopy(of: index, on: node) }
+            if entry.holders == [node] {
+                record.checkpoints.catalog.remove(at: index)
+            } else {
+                forgetCopy(of: index, on: node)
+            }
         }
     }
 
     private mutating func forgetCopy(of index: Int, on node: NodeID) {
-        record.catalog[index].changeCopies { copies in
+        record.checkpoints.catalog[index].changeCopies { copies in
             copies.holders.removeAll { $0 == node }
             copies.wanted.removeAll { $0 == node }
             copies.forgetDecline(of: node)
@@ -117,7 +126,7 @@ extension JobChange {
     }
 
     private func catalogIndex(of generation: CheckpointGeneration) throws(Refusal) -> Int {
-        guard let index = record.catalog.firstIndex(where: { $0.generation == generation }) else {
+        guard let index = record.checkpoints.catalog.firstIndex(where: { $0.generation == generation }) else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not in the catalog.")
         }
         return index
@@ -125,7 +134,8 @@ extension JobChange {
 
     /// Falls back to an older checkpoint if no live node has the one that the queued job is about to restore.
     private mutating func fallBackIfUnavailable(_ entry: CatalogEntry, because why: String) {
-        guard record.state == .queued, let resumption = record.resumption, resumption.generation == entry.generation,
+        guard record.state == .queued, let resumption = record.checkpoints.resumption,
+            resumption.generation == entry.generation,
             !nodes.hasLiveCopy(entry)
         else { return }
         chooseFallback(after: resumption, because: why)

@@ -1,8 +1,6 @@
 package import JobModel
 
 /// How far a service or function has followed its git branch.
-///
-/// Stored since state format 11.
 package struct DeliveryStatus: Sendable, Codable, Equatable {
     /// The build of one commit.
     package struct Build: Sendable, Codable, Equatable {

@@ -72,9 +72,9 @@ package struct JobDoubts: Sendable, Codable, Equatable {
     /// Set while the job has failed with the reason `resultInDoubt`, and until an accepted success completes it.
     package internal(set) var end: End?
     /// Set while the failed job stays out of the archive, so that it can be accepted.
-    var isKept: Bool?
+    @OmitEmpty var isKept = false
     /// Set from a user's word until the next start, which then takes the files as they are.
-    package internal(set) var acceptsFiles: Bool?
+    @OmitEmpty package internal(set) var acceptsFiles = false
     /// The checkpoint that was being restored when the files came into doubt.
     var restored: CheckpointGeneration?
     /// The newest imported checkpoint, whose files no journal describes.
@@ -93,38 +93,38 @@ package struct JobDoubts: Sendable, Codable, Equatable {
     /// Accepts the doubts; the files count as accepted only if `newest`, from which the job continues, was in doubt.
     mutating func accept(continuing: Bool, from newest: CheckpointGeneration?) {
         for index in all.indices { all[index].isAccepted = true }
-        isKept = nil
+        isKept = false
         guard continuing else { return }
         end = nil
-        acceptsFiles = (restored.take() ?? newest) == newest ? true : nil
+        acceptsFiles = (restored.take() ?? newest) == newest
     }
 }
 
 extension JobRecord {
     /// Whether something is known against the job's result that nobody has accepted.
-    package var isInDoubt: Bool { doubts?.all.contains { !$0.isAccepted } == true }
+    package var isInDoubt: Bool { result.doubts?.all.contains { !$0.isAccepted } == true }
 
     /// Whether the job, or a job of this array or workflow, has failed with the reason `resultInDoubt`.
     var hasFailedInDoubt: Bool {
-        doubts?.end != nil || tasks?.runs.contains(where: \.status.isInDoubt) == true
-            || flow?.steps?.contains { $0.isInDoubt == true } == true
+        result.doubts?.end != nil || tasks?.runs.contains(where: \.status.isInDoubt) == true
+            || flow?.steps?.contains { $0.isInDoubt } == true
     }
 
     /// Whether a new doubt would let the job run on, because its user's word covers it or the job has no result.
     package func accepts(_ doubt: Doubt) -> Bool {
         if doubt.isAccepted || specification.checkpoint.onConflict == .continue || !hasResult { return true }
         // Files come into doubt anew with each crash. Other causes are found again at each start.
-        if doubt.kind == .files { return doubts?.acceptsFiles == true }
-        return doubts?.all.contains { $0.isAccepted && $0.text == doubt.text } == true
+        if doubt.kind == .files { return result.doubts?.acceptsFiles == true }
+        return result.doubts?.all.contains { $0.isAccepted && $0.text == doubt.text } == true
     }
 
     /// Whether the job is work that ends; stopping a service would repair nothing.
     var hasResult: Bool { role.isRunnable && !role.runsUntilStopped && !isGPUServer }
 
     mutating func changeDoubts(_ body: (inout JobDoubts) -> Void) {
-        var changed = doubts ?? JobDoubts()
+        var changed = result.doubts ?? JobDoubts()
         body(&changed)
-        doubts = changed == JobDoubts() ? nil : changed
+        result.doubts = changed == JobDoubts() ? nil : changed
     }
 }
 

@@ -9,7 +9,7 @@ extension JobChange {
         guard record.hasResult else { return }
         var doubt = doubt
         doubt.isAccepted = record.accepts(doubt)
-        let restored = record.state == .restoring ? record.resumption?.generation : nil
+        let restored = record.state == .restoring ? record.checkpoints.resumption?.generation : nil
         record.changeDoubts {
             $0.add(doubt)
             if doubt.kind == .files, !doubt.isAccepted { $0.restored = restored }
@@ -27,11 +27,13 @@ extension JobChange {
     /// has a result to accept.
     mutating func stopIfInDoubt() {
         // A user may cancel or restart a job between the two steps of its acceptance.
-        if record.doubts?.end != nil, !record.isInDoubt, record.state != .suspended { record.doubts?.end = nil }
+        if record.result.doubts?.end != nil, !record.isInDoubt, record.state != .suspended {
+            record.result.doubts?.end = nil
+        }
         guard record.isInDoubt, record.role.hasOwnLifecycle, time != .epoch else { return }
         if record.state == .queued || record.state == .suspended {
             failInDoubt(.stopped)
-        } else if record.failedCheckpoints == nil, record.specification.checkpointBlocker == nil,
+        } else if record.checkpoints.failures == nil, record.specification.checkpointBlocker == nil,
             !record.specification.resources.hasUnsavableGPUs, !record.specification.execution.isExternallyManaged,
             !record.role.returnsResult, record.canEvictWithCheckpoint(at: time)
         {
@@ -58,25 +60,28 @@ extension JobChange {
     }
 
     private mutating func eventOfEndInDoubt(_ end: JobDoubts.End) -> JobEvent {
-        record.doubts?.end = end
+        record.result.doubts?.end = end
         // A doubt before a task's first start may strike all tasks of a huge array, whose records must not pile up.
         let isKept = record.isContinuable && (record.firstStarted != nil || !record.role.isTask)
-        record.doubts?.isKept = isKept ? true : nil
+        record.result.doubts?.isKept = isKept
         return .resultInDoubt(record)
     }
 
     /// The event with which a job ends: the given one, unless that would complete a job in doubt.
     mutating func refusingCompletionInDoubt(_ event: JobEvent) -> JobEvent {
-        event.kind == .completed && record.isInDoubt ? eventOfEndInDoubt(record.doubts?.end ?? .succeeded) : event
+        event.kind == .completed && record.isInDoubt
+            ? eventOfEndInDoubt(record.result.doubts?.end ?? .succeeded) : event
     }
 
     /// Takes a user's request for a restore as their word about the files.
     ///
     /// Naming a generation counts with `onConflict`, or if the job waits for that answer. Otherwise no doubt was shown.
     mutating func acceptFiles(forRestoreOf generation: CheckpointGeneration?) {
-        let restored = generation ?? record.newestGoodCheckpoint?.generation
-        let isImported = record.doubts?.imported.map { $0 == restored } == true
-        let isAsked = record.restoreRetry?.code == .filesChanged && record.resumption?.generation == generation
+        let restored = generation ?? record.checkpoints.newestGood?.generation
+        let isImported = record.result.doubts?.imported.map { $0 == restored } == true
+        let isAsked =
+            record.checkpoints.restoreRetry?.code == .filesChanged
+            && record.checkpoints.resumption?.generation == generation
         let isAnswer = generation != nil && (isAsked || record.specification.checkpoint.onConflict != nil)
         guard has(.resultDoubts), generation == .beginning || isAnswer || isImported else { return }
         record.changeDoubts { $0.acceptsFiles = true }
@@ -85,14 +90,14 @@ extension JobChange {
 
 extension JobEvent {
     fileprivate static func resultInDoubt(_ job: JobRecord) -> Self {
-        let open = job.doubts?.open ?? []
-        let hasSucceeded = job.doubts?.end != .stopped
+        let open = job.result.doubts?.open ?? []
+        let hasSucceeded = job.result.doubts?.end != .stopped
         let name = job.specification.name
         let argument = name.contains("[") ? "'\(name)'" : name
         let remedy =
             if job.role == .member {
                 "See the multi-node job as a whole."
-            } else if job.doubts?.isKept != true {
+            } else if job.result.doubts?.isKept != true {
                 "Delete what it has written, and \(job.role.returnsResult ? "call" : "run") it again."
             } else {
                 "If its files are right, `godwit job accept \(argument)` \(hasSucceeded ? "completes" : "continues") it. "

@@ -9,14 +9,14 @@ extension JobRecord {
     /// Whether `job accept` applies to the job: it has ended in doubt, or its acceptance is half done.
     package var isAcceptable: Bool {
         guard role.hasOwnLifecycle else { return false }
-        return awaitsCompletion || state.isFinal && isInDoubt && (doubts?.isKept == true || keepsCheckpoint)
+        return awaitsCompletion || state.isFinal && isInDoubt && (result.doubts?.isKept == true || keepsCheckpoint)
     }
 
     /// Whether the job can still run, so that nodes must keep its image and its file journals.
     package var mayRunAgain: Bool { !state.isFinal || keepsCheckpoint || isAcceptable }
 
     /// Whether the job's result is accepted, and only ``DoubtCommand/completeAccepted(job:time:)`` is left.
-    package var awaitsCompletion: Bool { state == .suspended && doubts?.end == .succeeded && !isInDoubt }
+    package var awaitsCompletion: Bool { state == .suspended && result.doubts?.end == .succeeded && !isInDoubt }
 
     /// Refuses a job to which `job accept` does not apply.
     package func requireAcceptable() throws(Refusal) {
@@ -38,18 +38,18 @@ extension JobTable {
             throw Refusal(.conflict, "Job \(request.job) has not ended, or its record has been deleted.")
         }
         try job.requireAcceptable()
-        let hasSucceeded = job.doubts?.end == .succeeded
+        let hasSucceeded = job.result.doubts?.end == .succeeded
         var table = self
         for record in [job] + members(of: job.id) {
             table.records[record.id]?.changeDoubts {
-                $0.accept(continuing: !hasSucceeded, from: job.newestGoodCheckpoint?.generation)
+                $0.accept(continuing: !hasSucceeded, from: job.checkpoints.newestGood?.generation)
             }
         }
         var acceptance = Acceptance()
         if hasSucceeded {
             try table.reopen(job.id, at: request.time, in: cluster, into: &acceptance) { change in
                 change.record.address = nil
-                change.record.outputWarning = job.outputWarning
+                change.record.result.outputWarning = job.result.outputWarning
                 change.enter(
                     .suspended,
                     "Its result is accepted. If it does not complete, run `godwit job accept` again."
@@ -69,7 +69,7 @@ extension JobTable {
     /// Lets the archive take the jobs that nobody has accepted in time.
     mutating func expireDoubts(at time: Timestamp, into acceptance: inout Acceptance) {
         for job in jobs(in: .awaitingAcceptance) where (job.ended ?? time) + JobRecord.checkpointKeepTime <= time {
-            records[job.id]?.doubts?.isKept = nil
+            records[job.id]?.result.doubts?.isKept = false
             acceptance.changed.append(job.id)
         }
     }

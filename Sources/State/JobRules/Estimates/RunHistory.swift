@@ -2,7 +2,7 @@ package import JobModel
 
 /// The CPU time and run time of each user's latest completed runs, kept after the jobs' records are gone.
 ///
-/// A job is known only by a hash, so the history holds no names or commands. Stored since state format 11.
+/// A job is known only by a hash, so the history holds no names or commands.
 package struct RunHistory: Sendable, Codable, Equatable {
     /// The maximum number of runs that are kept per job.
     package static let runLimit = 10
@@ -108,8 +108,12 @@ package struct RunHistory: Sendable, Codable, Equatable {
 extension JobRecord {
     /// What the job has used until `time`.
     package func runSample(at time: Timestamp) -> RunSample {
-        var sample = RunSample(cpuTime: ledger.total, runTime: runTime(at: time), parallelism: peakUsage?.threads)
-        sample.idleFraction = peakUsage?.idleness?.fraction
+        var sample = RunSample(
+            cpuTime: progress.ledger.total,
+            runTime: runTime(at: time),
+            parallelism: resources.peakUsage?.threads
+        )
+        sample.idleFraction = resources.peakUsage?.idleness?.fraction
         return sample
     }
 }
@@ -121,11 +125,13 @@ extension RunHistory {
     mutating func add(_ job: JobRecord) {
         let role = job.role
         guard job.state == .completed, let ended = job.ended, role.isRunnable, role.countsAsJob, !role.runsUntilStopped,
-            job.specification.kind == .batch, job.specification.hasContainer, job.ledger.total > .zero
+            job.specification.kind == .batch, job.specification.hasContainer, job.progress.ledger.total > .zero
         else { return }
         // A job with an optional GPU is planned without it, so a run on a GPU would promise too much.
         let resources = job.specification.resources
-        guard job.remoteGPU == nil, resources.gpuFallback?.isOptional != true || resources.gpus == 0 else { return }
+        guard job.resources.remoteGPU == nil, resources.gpuFallback?.isOptional != true || resources.gpus == 0 else {
+            return
+        }
         let run = job.runSample(at: ended)
         add(run, of: job.specification, by: job.submitter, parent: job.sharesParentsEstimate ? job.parent : nil)
     }

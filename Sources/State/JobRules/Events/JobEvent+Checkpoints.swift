@@ -128,7 +128,7 @@ extension JobEvent {
     static func restored(_ job: JobRecord, from generation: CheckpointGeneration, in duration: Duration) -> Self {
         Self(
             .restored,
-            "Restored from checkpoint \(generation) in \(duration.text); it resumes with \(job.ledger.total.text) of CPU time done.",
+            "Restored from checkpoint \(generation) in \(duration.text); it resumes with \(job.progress.ledger.total.text) of CPU time done.",
             [
                 "startSeconds": duration.inSeconds, "incarnation": Double(job.incarnation.rawValue),
                 "generation": generation.number,
@@ -164,12 +164,14 @@ extension JobEvent {
     }
 
     static func restoreAbandoned(_ job: JobRecord, because why: String) -> Self {
-        let untriedGenerations = job.goodCheckpoints.map(\.generation).filter { !job.failedRestores.contains($0) }
+        let untriedGenerations = job.checkpoints.good.map(\.generation).filter {
+            !job.checkpoints.failedRestores.contains($0)
+        }
         let list = untriedGenerations.map { "\($0)" }.joined(separator: ", ")
         let remedy =
             if !untriedGenerations.isEmpty {
                 "Restore another one (\(list)) with \(job.restoreCommand("--generation"))."
-            } else if job.goodCheckpoints.isEmpty {
+            } else if job.checkpoints.good.isEmpty {
                 "No complete checkpoint is left; \(job.restoreCommand("--from-beginning")) restarts it."
             } else {
                 "\(job.restoreCommand()) tries it again, and with --from-beginning restarts the job."

@@ -10,7 +10,7 @@ extension JobEvent {
         if let broken = awaited.first(where: \.isUnsatisfiable) {
             let failed = broken.end == .completed ? "" : " --failed"
             let remedy = broken.on == .ready ? "service apply" : "job restart '\(broken.reference)'\(failed)"
-            let acceptance = broken.isInDoubt == true ? "`godwit job accept '\(broken.reference)'` or " : ""
+            let acceptance = broken.isInDoubt ? "`godwit job accept '\(broken.reference)'` or " : ""
             return Self(
                 .warned,
                 reason: Reason(.dependencyFailed, job: broken.job),
@@ -32,7 +32,7 @@ extension JobEvent {
         var remedy = ""
         if let buildFailure = broken.buildFailure {
             remedy = " \(buildFailure)"
-        } else if broken.isInDoubt == true {
+        } else if broken.isInDoubt {
             // A plain restart would run that job on the files that are in doubt.
             remedy = " That result is in doubt; `godwit job show '\(broken.reference)'` says what to do."
         } else if job.parent == nil, broken.on == .success {
@@ -132,7 +132,7 @@ extension DependencyStatus {
     /// A message that says which outcome the job needed from this dependency, and what happened instead.
     fileprivate var unmetConditionText: String {
         let outcome =
-            isSkipped == true
+            isSkipped
             ? "was skipped" : end == .completed ? "has completed" : end == .failed ? "has failed" : "was cancelled"
         return "It needs the \(noun) of '\(reference)', which \(outcome)"
     }

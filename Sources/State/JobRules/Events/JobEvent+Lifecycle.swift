@@ -53,9 +53,9 @@ extension JobEvent {
     static func iterationCompleted(_ job: JobRecord, in duration: Duration, consumed: Duration) -> Self {
         Self(
             .iterationCompleted,
-            "Iteration \(job.completedIterations) of \(job.totalIterations) took \(duration.text) and \(consumed.text) of CPU time.",
+            "Iteration \(job.progress.completedIterations) of \(job.totalIterations) took \(duration.text) and \(consumed.text) of CPU time.",
             [
-                "iteration": Double(job.completedIterations), "iterationSeconds": duration.inSeconds,
+                "iteration": Double(job.progress.completedIterations), "iterationSeconds": duration.inSeconds,
                 "cpuSeconds": consumed.inSeconds,
             ]
         )
@@ -78,7 +78,7 @@ extension JobEvent {
     static func retried(_ job: JobRecord, after diagnosis: String, in delay: Duration) -> Self {
         Self(
             .retried,
-            "\(diagnosis) Retry \(job.retriesUsed) of \(job.specification.retries.limit) in \(delay.text).",
+            "\(diagnosis) Retry \(job.attempts.retriesUsed) of \(job.specification.retries.limit) in \(delay.text).",
             ["delaySeconds": delay.inSeconds]
         )
     }
@@ -87,7 +87,7 @@ extension JobEvent {
     static func startFailed(_ job: JobRecord, _ diagnosis: String, timeout: Duration?) -> Self {
         let next =
             job.specification.kind == .iterative
-            ? "Waits to start iteration \(job.completedIterations + 1) of \(job.totalIterations)."
+            ? "Waits to start iteration \(job.progress.completedIterations + 1) of \(job.totalIterations)."
             : "Waits to start again."
         let timeoutClause = timeout.map { ", and fails after \($0.text)" } ?? ""
         return Self(
@@ -118,7 +118,7 @@ extension JobEvent {
         if let place = job.specification.function?.remotePlace {
             return Self(.completed, "Completed \(what) in \(place.title).")
         }
-        let use = job.mirror.map { "as batch job \($0.id)" } ?? "with \(job.ledger.total.text) of CPU time"
+        let use = job.mirror.map { "as batch job \($0.id)" } ?? "with \(job.progress.ledger.total.text) of CPU time"
         return Self(.completed, "Completed \(what) \(use).")
     }
 
@@ -178,18 +178,18 @@ extension JobEvent {
 
     /// Returns this final event with the job's CPU time, elapsed time, and warnings about output and files added.
     func withFinalSummary(_ job: JobRecord, at time: Timestamp) -> Self {
-        var warning = job.outputWarning.map { message.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
-        if let all = job.fileWarnings, let last = all.last, reason?.code != .resultInDoubt {
+        var warning = job.result.outputWarning.map { message.hasSuffix($0) ? "" : " Warning: \($0)" } ?? ""
+        if case let all = job.result.fileWarnings, let last = all.last, reason?.code != .resultInDoubt {
             warning += all.count == 1 ? " Warning: \(last)" : " Warning (the latest of several): \(last)"
         }
-        if job.hasKeptFiles == true, kind != .completed {
+        if job.result.hasKeptFiles, kind != .completed {
             warning += " Its files are kept for 7 days; get them with `godwit job fetch \(job.id) --path PATH`."
         }
         return Self(
             kind,
             reason: reason,
             message + warning,
-            ["cpuSeconds": job.ledger.total.inSeconds, "elapsedSeconds": (time - job.submitted).inSeconds]
+            ["cpuSeconds": job.progress.ledger.total.inSeconds, "elapsedSeconds": (time - job.submitted).inSeconds]
         )
     }
 

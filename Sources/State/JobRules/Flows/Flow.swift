@@ -12,7 +12,7 @@ package struct Flow: Sendable, Codable, Equatable {
     /// Set while the parent keeps this child out of the queue, for example to limit concurrent children.
     ///
     /// A stack sets it for a step or a new service that waits for its dependencies.
-    var isThrottled: Bool?
+    @OmitEmpty var isThrottled = false
     /// The environment variables that tell the container which task or run it is.
     package var variables: [JobSpecification.EnvironmentVariable]?
     /// The status of each dependency in the specification's `after`.
@@ -20,8 +20,6 @@ package struct Flow: Sendable, Codable, Equatable {
     /// The status of an array's tasks.
     @BoxedOptional package var tasks: TaskTable?
     /// The batch of short tasks in which this task was leased to a node.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package var block: TaskBlock?
     /// Set for a schedule.
     @BoxedOptional package var schedule: ScheduleStatus?
@@ -30,9 +28,9 @@ package struct Flow: Sendable, Codable, Equatable {
     /// The jobs of a scheduled workflow, in topological order; each run gets copies of them.
     package var templates: [JobID]?
     /// Set for a record that is only copied and never runs; it retains its files and secrets like any job.
-    package var isTemplate: Bool?
+    @OmitEmpty package var isTemplate = false
     /// Set if the job did not run because the condition of a dependency did not hold.
-    var isSkipped: Bool?
+    @OmitEmpty var isSkipped = false
     /// Set for a service.
     @BoxedOptional package var service: ServiceStatus?
     /// Set for an instance of a service.
@@ -45,15 +43,14 @@ package struct Flow: Sendable, Codable, Equatable {
     @BoxedOptional package var member: MemberStatus?
     /// The nodes on which a gang's members run or last ran, sorted.
     package var memberNodes: [NodeID]?
-    // The following fields are stored since state format 11.
     /// The admission verdict on the deadline of a whole array or workflow; children get no copy of the verdict.
     @BoxedOptional package var sharedVerdict: AdmissionSummary?
     /// Set for a step whose deadline is that of its workflow.
-    var hasWorkflowDeadline: Bool?
+    @OmitEmpty var hasWorkflowDeadline = false
     /// Set while a task or step has its vCPUs guaranteed, so that its array or workflow meets its deadline.
-    var isGuaranteed: Bool?
+    @OmitEmpty var isGuaranteed = false
     /// Set if the task or step has run for a while without guaranteed vCPUs.
-    var startedUnguaranteed: Bool?
+    @OmitEmpty var startedUnguaranteed = false
     /// The moving average of the run times of an array's guaranteed tasks.
     @BoxedOptional package var taskRunTime: Duration?
     /// The address of the ``AddressLease`` that this task got last.
@@ -63,11 +60,9 @@ package struct Flow: Sendable, Codable, Equatable {
     /// Set for a stack.
     @BoxedOptional package var stack: StackStatus?
     /// Set while a stack needs the record of this step, to tell whether a file changes the step.
-    var isRetained: Bool?
+    @OmitEmpty var isRetained = false
     /// Set while an ended job of this array or workflow keeps a checkpoint.
-    ///
-    /// Stored since state format 12.
-    var hasKeptChildren: Bool?
+    @OmitEmpty var hasKeptChildren = false
     /// Set from the removal of a service, stack or function until it leaves the trash, also in its versions.
     @BoxedOptional package var removal: Removal?
 
@@ -97,13 +92,13 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     /// The target's owner.
     package internal(set) var owner: UserID?
     /// Set if the target was skipped.
-    var isSkipped: Bool?
+    @OmitEmpty var isSkipped = false
     /// Set once a target service has been ready, or a target job has started.
-    var wasReady: Bool?
-    /// The message of a target that is a failed build; stored since state format 11.
+    @OmitEmpty var wasReady = false
+    /// The message of a target that is a failed build.
     var buildFailure: String?
-    /// Set if the target has failed because a result is in doubt; stored since state format 12.
-    var isInDoubt: Bool?
+    /// Set if the target has failed because a result is in doubt.
+    @OmitEmpty var isInDoubt = false
 
     package init(job: JobID, name: String, index: Int? = nil, on: JobSpecification.Dependency.Condition) {
         self.job = job
@@ -113,7 +108,7 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
     }
 
     /// Whether the target has met the condition.
-    package var isMet: Bool { wasReady ?? end.map { on.holds(for: $0, isSkipped: isSkipped == true) } ?? false }
+    package var isMet: Bool { wasReady || end.map { on.holds(for: $0, isSkipped: isSkipped) } == true }
     /// Whether the target has ended without meeting the condition.
     package var isUnsatisfiable: Bool { end != nil && !isMet }
     /// The target as users write it, such as `sweep[17]`.
@@ -130,14 +125,14 @@ package struct DependencyStatus: Sendable, Codable, Equatable {
         if let index {
             let position = try record.position(ofTask: index)
             end = record.tasks?[position].end
-            isInDoubt = record.tasks?[position].isInDoubt == true ? true : nil
+            isInDoubt = record.tasks?[position].isInDoubt == true
         } else {
             end = record.state.isFinal ? record.state : nil
-            isInDoubt = end == .failed && record.hasFailedInDoubt ? true : nil
+            isInDoubt = end == .failed && record.hasFailedInDoubt
         }
         job = record.id
         owner = record.submitter
-        isSkipped = record.flow?.isSkipped
+        isSkipped = record.isSkipped
         buildFailure = end == .failed && record.specification.build != nil ? record.message : nil
     }
 }
@@ -168,8 +163,8 @@ package struct WorkflowStep: Sendable, Codable, Equatable {
     package var isSkipped = false
     /// The name of the job whose failure caused the skip.
     var cause: String?
-    /// Set if the job has failed because a result is in doubt; stored since state format 12.
-    var isInDoubt: Bool?
+    /// Set if the job has failed because a result is in doubt.
+    @OmitEmpty var isInDoubt = false
 
     package init(job: JobID, name: String) {
         self.job = job
@@ -216,7 +211,7 @@ extension JobRecord {
     var isSkipped: Bool { flow?.isSkipped == true }
     /// Whether the job may not be scheduled even if capacity is free, like a pod with a scheduling gate.
     package var isGated: Bool {
-        if awaitedWriter != nil { return true }
+        if blockers.awaitedWriter != nil { return true }
         guard flow != nil else { return false }
         if awaitsRemotePlace { return true }
         let role = role
@@ -288,13 +283,13 @@ extension JobRecord {
         child.ended = nil
         child.message = "Waits for its first start."
         child.number = nil
-        child.outputWarning = nil
-        child.fileWarnings = nil
-        child.peakUsage = nil
-        child.reportedProgress = nil
+        child.result.outputWarning = nil
+        child.result.fileWarnings = []
+        child.resources.peakUsage = nil
+        child.progress.reported = nil
         child.specification.name += "[\(index)]"
         child.specification.schedule = nil
-        child.specification.after = nil
+        child.specification.after = []
         child.specification.ifNever = nil
         child.sealedEnvironment?.job = sealedEnvironment?.job ?? id
         return child

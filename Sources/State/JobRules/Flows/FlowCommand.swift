@@ -146,7 +146,7 @@ extension JobTable {
                 guard change.record.state.mayHaveContainer || change.record.lease != nil else {
                     throw Refusal(.stale, "Job \(job) has no container.")
                 }
-                change.record.hasKeptFiles = true
+                change.record.result.hasKeptFiles = true
             }
         case .keepOutput(let job, let incarnation, let sentence, let time),
             .warnOfOutput(let job, let incarnation, let sentence, let time):
@@ -155,14 +155,14 @@ extension JobTable {
                 guard change.record.state.mayHaveContainer else {
                     throw Refusal(.stale, "Job \(job) has no container.")
                 }
-                var isShown = change.record.outputWarning == sentence
+                var isShown = change.record.result.outputWarning == sentence
                 // The message of a build's failure repeats the sentence.
                 if case .keepOutput = command, change.record.specification.build != nil { isShown = true }
                 if !isShown { change.emit(.reported(.warned, sentence)) }
                 if case .keepOutput = command {
-                    change.record.keptOutput = sentence
+                    change.record.result.keptOutput = sentence
                 } else {
-                    change.record.outputWarning = sentence
+                    change.record.result.outputWarning = sentence
                 }
             }
         }

@@ -7,11 +7,11 @@ extension JobRecord {
         var record = self
         record.message = ""
         record.stateSince = submitted
-        record.ledger = CPULedger()
-        record.lost = .zero
-        record.allocation = .zero
-        record.peakUsage = nil
-        record.meter = nil
+        record.progress.ledger = CPULedger()
+        record.progress.lost = .zero
+        record.resources.allocation = .zero
+        record.resources.peakUsage = nil
+        record.accounting.meter = nil
         record.datasets = nil
         record.flow?.tasks = flow.tasks?.withoutProgress
         record.flow?.steps = flow.steps.map { _ in [] }

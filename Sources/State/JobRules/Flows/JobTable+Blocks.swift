@@ -199,7 +199,7 @@ extension JobChange {
     /// hold.
     fileprivate mutating func beginLeased() {
         guard let lease = record.lease else { return }
-        record.flow?.isThrottled = nil
+        record.flow?.isThrottled = false
         record.node = lease.node
         record.assignment = JobAssignment(
             node: lease.node,

@@ -13,7 +13,7 @@ extension JobTable {
         let specification = change.record.specification
         guard change.record.flow != nil || specification.hasFlow else { return }
         var flow = change.record.flow ?? Flow()
-        guard flow.awaited?.count == specification.after?.count,
+        guard flow.awaited?.count ?? 0 == specification.after.count,
             (flow.schedule == nil) == (specification.schedule == nil)
         else {
             throw Refusal(.invalid, "A job with `after` or `schedule` can only be created with `godwit job submit`.")
@@ -21,14 +21,14 @@ extension JobTable {
         if let task = flow.awaited?.first(where: { $0.on == .start && $0.index != nil }) {
             throw Refusal(.invalid, "No job can wait for the start of the task '\(task.reference)'. Name its array.")
         }
-        if let array = specification.array, flow.schedule == nil, flow.tasks == nil, flow.isTemplate == nil {
+        if let array = specification.array, flow.schedule == nil, flow.tasks == nil, !flow.isTemplate {
             flow.tasks = TaskTable(count: array.indices.count, of: id)
         }
         for (position, awaited) in (flow.awaited ?? []).enumerated() where awaited.end == nil {
             guard let other = records[awaited.job] else {
                 throw Refusal(.conflict, "'\(awaited.name)' has ended just now. Submit '\(specification.name)' again.")
             }
-            if other.role.isTemplate, flow.isTemplate == true, awaited.on != .ready {
+            if other.role.isTemplate, flow.isTemplate, awaited.on != .ready {
                 if let index = awaited.index, other.specification.array?.indices.position(of: index) == nil {
                     throw Refusal(.notFound, "'\(awaited.name)' has no task \(index).")
                 }
@@ -147,7 +147,7 @@ extension JobRecord {
     /// A failure inside the workflow is excluded, because the workflow already counts the job that failed.
     fileprivate func inheritsFailure(from awaited: DependencyStatus) -> Bool {
         let isSibling = parent != nil && awaited.name.hasPrefix(specification.name.prefix { $0 != "." } + ".")
-        return awaited.isUnsatisfiable && awaited.on == .success && awaited.isSkipped != true && !isSibling
+        return awaited.isUnsatisfiable && awaited.on == .success && !awaited.isSkipped && !isSibling
     }
 
     /// Whether a dependency refers to `other`, or is broken and `other` replaces its target.

@@ -73,12 +73,12 @@ extension JobTable {
             return noteEnd(of: parent, task: task, for: &pending, at: time, in: cluster, into: &acceptance)
         }
         guard !parent.state.isFinal else { return }
-        if parent.hold != nil, child.hold == nil, child.state == .queued, child.stateSince == time,
+        if parent.blockers.hold != nil, child.blockers.hold == nil, child.state == .queued, child.stateSince == time,
             !child.awaitsFirstPlacement
         {
             // The child was running when its parent was held, and has now returned to the queue.
             var change = JobChange(child, at: time, in: cluster)
-            change.record.hold = parent.hold
+            change.record.blockers.hold = parent.blockers.hold
             store(change, into: &acceptance)
         }
         if child.role.isTask, child.isOnHold, child.awaitsFirstPlacement, !child.isThrottled {
@@ -213,13 +213,13 @@ extension JobRecord {
         {
             flow?.service?.update?.progressed = max(progressed, ready)
         }
-        if let instance = child.instance, instance.hasCompleted == true, let index = child.index {
+        if let instance = child.instance, instance.hasCompleted, let index = child.index {
             flow?.service?.recordCompletion(of: index, version: instance.version)
         }
         inheritWarnings(of: child)
-        if child.state.isFinal, child.role.isSummarizedByParent { addPeak(child.peakUsage) }
-        if child.state.isFinal, let warning = child.outputWarning {
-            outputWarning = child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning
+        if child.state.isFinal, child.role.isSummarizedByParent { addPeak(child.resources.peakUsage) }
+        if child.state.isFinal, let warning = child.result.outputWarning {
+            result.outputWarning = child.role.isRunnable ? "\(child.specification.name): \(warning)" : warning
         }
         if tasks != nil, let position = child.index.flatMap({ try? self.position(ofTask: $0) }) {
             // Ignore the record that the task had before a restart, which still changes when its checkpoints are
@@ -235,7 +235,7 @@ extension JobRecord {
             guard flow?.steps?[position].end == nil else { return }
             flow?.steps?[position].cause = child.flow?.awaited?.first { $0.isUnsatisfiable && $0.on == .success }?.name
             flow?.steps?[position].end = child.state
-            flow?.steps?[position].isInDoubt = child.state == .failed && child.hasFailedInDoubt ? true : nil
+            flow?.steps?[position].isInDoubt = child.state == .failed && child.hasFailedInDoubt
             // A step counts as failed, not as skipped, if it needed a job outside the workflow that failed. A failed
             // job inside the workflow is already counted as a step of its own.
             let broken = child.flow?.awaited?.filter(\.isUnsatisfiable) ?? []

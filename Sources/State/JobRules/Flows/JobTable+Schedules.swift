@@ -15,7 +15,7 @@ package struct ScheduleStatus: Sendable, Codable, Equatable {
     var live: [Int] = []
     var counts = FlowCounts()
     /// The due times of missed runs that will be started one after the other; they count in `counts.left`.
-    var backlog: [Timestamp]?
+    @OmitEmpty var backlog: [Timestamp] = []
     /// When the leader last began to catch up on missed runs.
     ///
     /// Runs that were due by that time wait in the backlog, instead of skipping or replacing each other.
@@ -32,7 +32,7 @@ package struct ScheduleStatus: Sendable, Codable, Equatable {
 
     /// Discards the missed runs that have not begun.
     mutating func dropBacklog() {
-        let count = backlog.take()?.count ?? 0
+        let count = exchange(&backlog, with: []).count
         counts.left -= count
         counts.skipped += count
     }
@@ -47,7 +47,7 @@ extension JobTable {
             else { return nil }
             var searchStart = due
             if now - due > schedule.missedAfter,
-                schedule.missed != .all || status.backlog?.count == ScheduleStatus.backlogLimit
+                schedule.missed != .all || status.backlog.count == ScheduleStatus.backlogLimit
             {
                 searchStart = schedule.missed == .once ? now : now - schedule.missedAfter
             }
@@ -99,12 +99,12 @@ extension JobTable {
             skip(.late(time - due))
         } else if schedule.overlap == .skip, !isBehind, let other = status.live.last {
             skip(.overlap(with: "\(job.specification.name)[\(other)]"))
-        } else if isBehind, status.backlog?.count == ScheduleStatus.backlogLimit {
+        } else if isBehind, status.backlog.count == ScheduleStatus.backlogLimit {
             skip(.backlogFull)
         } else {
             if hasBacklog, due > status.caughtUp ?? .epoch { change.record.flow?.schedule?.caughtUp = time }
             if hasBacklog, isBehind {
-                change.record.flow?.schedule?.backlog = (status.backlog ?? []) + [due]
+                change.record.flow?.schedule?.backlog = status.backlog + [due]
                 change.record.flow?.schedule?.counts.left += 1
             } else {
                 let cause = JobEvent.RunCause.due(
@@ -163,13 +163,12 @@ extension JobTable {
     /// Starts the oldest missed run of a schedule, once all its other runs have ended.
     mutating func startMissedRun(of change: inout JobChange, in cluster: JobContext, into acceptance: inout Acceptance)
     {
-        guard let status = change.record.flow?.schedule, let backlog = status.backlog, status.live.isEmpty,
+        guard let status = change.record.flow?.schedule, let due = status.backlog.first, status.live.isEmpty,
             change.record.mayQueueChildren
         else { return }
-        change.record.flow?.schedule?.backlog = backlog.count > 1 ? Array(backlog.dropFirst()) : nil
+        change.record.flow?.schedule?.backlog.removeFirst()
         change.record.flow?.schedule?.counts.left -= 1
-        let due = backlog[0]
-        let late = change.time - backlog[0]
+        let late = change.time - due
         addRun(to: &change, due: due, because: .due(due, late: late), replaces: false, in: cluster, into: &acceptance)
     }
 
@@ -199,7 +198,7 @@ extension JobTable {
         var run = JobChange(job.newRun(status.last, due: due, at: time), at: time, in: cluster)
         // In state format 9, a standalone agent recorded a deadline outcome in the schedule's own record. A run is a
         // copy of that record, and must not inherit the outcome.
-        if cluster.has(.extendedSchedules) { run.record.metDeadline = nil }
+        if cluster.has(.extendedSchedules) { run.record.progress.metDeadline = nil }
         let steps = job.flow?.templates == nil ? [] : steps(of: run.record, from: templates, at: time)
         if !steps.isEmpty {
             run.record.flow?.steps = steps.map { WorkflowStep(job: $0.id, name: $0.specification.name) }

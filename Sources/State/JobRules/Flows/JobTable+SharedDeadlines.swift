@@ -8,7 +8,7 @@ import StateCore
 extension JobRecord {
     /// The deadline of a whole array or workflow; nil for other jobs, and for an array under its workflow's deadline.
     package var sharedDeadline: Timestamp? {
-        guard specification.objective != nil, let flow, flow.hasWorkflowDeadline == nil else { return nil }
+        guard specification.objective != nil, let flow, !flow.hasWorkflowDeadline else { return nil }
         return flow.tasks != nil || flow.steps != nil ? objectiveDeadline : nil
     }
 
@@ -57,7 +57,7 @@ extension JobRecord {
         let average = flow?.taskRunTime ?? .zero
         let runTime = task.runTime(at: ended)
         // A task that started without a guarantee may have been slow for lack of CPU, so it may only lower the average.
-        guard task.isGuaranteed && task.flow?.startedUnguaranteed == nil || runTime < average else { return }
+        guard task.isGuaranteed && task.flow?.startedUnguaranteed != true || runTime < average else { return }
         flow?.taskRunTime = .milliseconds(Int64(saturating: 800 * average.inSeconds + 200 * runTime.inSeconds))
     }
 }
@@ -116,7 +116,7 @@ extension JobTable {
     ) {
         for child in Array(jobs(in: .children(of: id))) where child.sharesDeadline {
             var change = JobChange(child, at: time, in: cluster)
-            change.record.flow?.isGuaranteed = nil
+            change.record.flow?.isGuaranteed = false
             store(change, into: &acceptance)
             endGuarantees(under: child.id, at: time, in: cluster, into: &acceptance)
         }
@@ -135,7 +135,7 @@ extension JobTable {
                 deadlineOwner(of: job).sharedVerdict?.verdict.isAdmitted == true
             else { continue }
             var change = JobChange(job, at: time, in: cluster)
-            change.record.flow?.isGuaranteed = position < granted.count ? true : nil
+            change.record.flow?.isGuaranteed = position < granted.count
             // Up to a second without the guarantee does not distort the task's run time, and is ignored.
             if job.runTime(at: time) > .seconds(1) { change.record.flow?.startedUnguaranteed = true }
             store(change, into: &acceptance)

@@ -121,9 +121,11 @@ extension JobTable {
         // The current command may have given the task a record already.
         if let named = implicit.flatMap({ records[$0.id] }) { return named }
         var next = (throttled?.index ?? .max) < (implicit?.index ?? .max) ? throttled : implicit
-        next?.flow?.isThrottled = nil
+        next?.flow?.isThrottled = false
         if next?.hasUnmetDependencies == false { next?.message = "Waits for its first start." }
-        if let entry = next?.resumption { next?.message = "Waits to resume from checkpoint \(entry.generation)." }
+        if let entry = next?.checkpoints.resumption {
+            next?.message = "Waits to resume from checkpoint \(entry.generation)."
+        }
         return next
     }
 

@@ -30,7 +30,7 @@ extension JobTable {
                 return awaited
             }
             step.flow?.awaited = awaited
-            step.specification.after = awaited?.map { .init(job: $0.reference, on: $0.on) }
+            step.specification.after = (awaited ?? []).map { .init(job: $0.reference, on: $0.on) }
             step.specification.ifNever = template.specification.ifNever
             step.inheritDeadline(ofWorkflow: run)
             return step

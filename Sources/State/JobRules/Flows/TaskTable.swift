@@ -14,7 +14,7 @@ package struct TaskStatus: Sendable, Equatable {
         case outOfMemory = "m"
         /// The task failed without an exit code or signal.
         case failed = "f"
-        /// The task failed with the reason `resultInDoubt`; stored since state format 12.
+        /// The task failed with the reason `resultInDoubt`.
         case inDoubt = "q"
         case cancelled = "c"
     }
@@ -51,7 +51,7 @@ package struct TaskStatus: Sendable, Equatable {
         switch (task.state, task.lastExit) {
         case (.completed, _): kind = .completed
         case (.cancelled, _): kind = .cancelled
-        case (.failed, _) where task.doubts?.end != nil: kind = .inDoubt
+        case (.failed, _) where task.result.doubts?.end != nil: kind = .inDoubt
         case (.failed, .exited(let number)):
             kind = .exited
             code = UInt8(clamping: number)

@@ -55,13 +55,9 @@ package struct CallStatus: Sendable, Codable, Equatable {
     /// They keep two versions of one file from being processed concurrently.
     package var names: [UInt64] = []
     /// The places that the call does not try again, because it ran out of time or got no result.
-    ///
-    /// Stored since state format 11, like the next.
-    package var abandonedPlaces: [CallPlace]?
+    @OmitEmpty package var abandonedPlaces: [CallPlace] = []
     package var lastRemoteRun: RemoteRun?
     /// What the program of the last attempt has told its caller.
-    ///
-    /// Stored since state format 11.
     package var failureMessage: String?
 }
 

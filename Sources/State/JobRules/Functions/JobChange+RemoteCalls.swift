@@ -65,8 +65,8 @@ extension JobChange {
     private mutating func abandon(_ places: [CallPlace], because why: String) {
         let abandoned = (record.call?.abandonedPlaces ?? []) + places
         record.flow?.call?.abandonedPlaces = CallPlace.allCases.filter(abandoned.contains)
-        fallBack(to: record.iterationBase)
-        record.resumption = nil
+        fallBack(to: record.progress.iterationBase)
+        record.checkpoints.resumption = nil
         retireAllCheckpoints()
         let next = record.remainingPlaces.map(\.title).joined(separator: " or ")
         requeue(JobEvent(.restarted, "\(why) It starts again in \(next), which uses no retry."))

@@ -67,7 +67,7 @@ extension JobRecord {
     package var remainingPlaces: [CallPlace] {
         guard let call, let runOn = specification.function?.runOn else { return [.cluster] }
         let chosen = specification.files.call?.place
-        return runOn.filter { $0 == chosen ?? $0 && call.abandonedPlaces?.contains($0) != true }
+        return runOn.filter { $0 == chosen ?? $0 && !call.abandonedPlaces.contains($0) }
     }
 
     /// Whether the job is a waiting call that can run only in AWS, so that the scheduler leaves it alone.
@@ -79,7 +79,7 @@ extension JobRecord {
     /// Whether the job is a call that waits only for a place, and has one in AWS left.
     package func mayBeSent(at time: Timestamp) -> Bool {
         call != nil && state == .queued && assignment == nil && !isOnHold && !isThrottled && !hasUnmetDependencies
-            && !awaitsDatasets && notBefore ?? time <= time && remainingPlaces.contains { $0 != .cluster }
+            && !awaitsDatasets && attempts.notBefore ?? time <= time && remainingPlaces.contains { $0 != .cluster }
     }
 
     /// Where a call runs, or ran last; nil before its first start.

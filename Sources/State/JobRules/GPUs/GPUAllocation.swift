@@ -2,8 +2,6 @@ package import JobModel
 package import NodeRules
 
 /// The GPUs that a job holds on one node.
-///
-/// Stored since state format 10.
 package struct GPUAllocation: Sendable, Codable, Equatable {
     /// The IDs of the devices.
     package let ids: [String]
@@ -41,7 +39,7 @@ extension JobRecord {
     package func gpus(on node: NodeID) -> GPUAllocation? {
         if let assignment, assignment.node == node { return assignment.gpus }
         if let lease, lease.node == node { return lease.gpus }
-        guard let migration else { return nil }
+        guard let migration = migrations.current else { return nil }
         return node == migration.source
             ? migration.sourceGPUs : node == migration.destination ? migration.destinationGPUs : nil
     }
@@ -50,7 +48,7 @@ extension JobRecord {
     package var gpuRequest: GPURequest? {
         guard var request = specification.resources.gpuRequest else { return nil }
         guard request.needsCheckpoints else { return request }
-        let saved = resumption.flatMap { checkpoint($0.generation)?.gpuModels }
+        let saved = checkpoints.resumption.flatMap { checkpoint($0.generation)?.gpuModels }
         request.checkpointModels = state.mayHaveContainer ? assignment?.gpus?.models : saved
         return request
     }

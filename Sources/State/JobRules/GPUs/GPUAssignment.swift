@@ -33,7 +33,7 @@ package struct GPUAssignment: Sendable, Codable, Equatable {
 
 extension JobRecord {
     /// Whether the job may be given GPUs; a checkpoint that was taken without them ties it to the CPU.
-    package var mayTakeGPUs: Bool { resumption == nil && newestGoodCheckpoint == nil }
+    package var mayTakeGPUs: Bool { checkpoints.resumption == nil && checkpoints.newestGood == nil }
 
     /// Whether the job may be given a remote GPU.
     ///
@@ -47,7 +47,7 @@ extension JobRecord {
     package func unassigned(withLocalGPUs hasGPUs: Bool) -> JobRecord {
         var record = self
         record.assignment = nil
-        record.remoteGPU = nil
+        record.resources.remoteGPU = nil
         record.specification.resources.setLocalGPUs(hasGPUs)
         return record
     }
@@ -65,7 +65,7 @@ extension JobRecord {
                 time: time
             )
         )
-        server.remoteGPU = RemoteGPULink(isServer: true, peer: id)
+        server.resources.remoteGPU = RemoteGPULink(isServer: true, peer: id)
         return server
     }
 }
@@ -86,12 +86,12 @@ extension JobTable {
         var acceptance = Acceptance()
         if case .remote(let node) = order.source {
             let server = try placeServer(of: record, on: node, by: order, in: cluster)
-            client.record.remoteGPU = RemoteGPULink(isServer: false, peer: server.record.id)
+            client.record.resources.remoteGPU = RemoteGPULink(isServer: false, peer: server.record.id)
             store(server, into: &acceptance)
         }
         store(client, into: &acceptance)
         // The server of an earlier assignment ends when it is next reconciled.
-        if let earlier = record.remoteGPU?.peer { acceptance.changed.append(earlier) }
+        if let earlier = record.resources.remoteGPU?.peer { acceptance.changed.append(earlier) }
         acceptance.changed.sort()
         return acceptance
     }
@@ -122,12 +122,12 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        if let link = records[id]?.remoteGPU {
+        if let link = records[id]?.resources.remoteGPU {
             reconcileServer(link.isServer ? id : link.peer, at: time, in: cluster, into: &acceptance)
         }
         guard let record = records[id], !record.isGPUServer, !record.isPlaced, !record.state.isFinal else { return }
         var change = JobChange(record, at: time, in: cluster)
-        change.record.remoteGPU = nil
+        change.record.resources.remoteGPU = nil
         change.record.specification.resources.resetGPUChoice()
         store(change, into: &acceptance)
     }

@@ -9,16 +9,16 @@ extension JobChange {
     mutating func stopIfGPUFailed() {
         guard let gpus = record.assignment?.gpus, let node = record.node, time != .epoch,
             [.starting, .restoring, .running, .checkpointing].contains(record.state),
-            record.openCheckpoint?.stops != true, record.migration?.isHandedOver != true
+            record.checkpoints.open?.stops != true, record.migrations.current?.isHandedOver != true
         else { return }
         for device in nodes[node]?.gpuDevices ?? [] where gpus.ids.contains(device.id) {
-            guard let fault = device.fault, fault.keepsJobs != true else { continue }
+            guard let fault = device.fault, !fault.keepsJobs else { continue }
             let failure = "GPU \(device.index) of node \(node) has failed: \(Self.clause(fault.error))."
             let grace = min(record.specification.stopGrace, ContainerSetup.defaultGracePeriod)
             abandonMigration(because: failure)
             record.assignment?.gpus?.failure = failure
             record.request = .move(grace: grace, requested: time, by: record.submitter)
-            record.openCheckpoint = nil
+            record.checkpoints.open = nil
             let reason = Reason(.gpuFault, node: node, names: ["gpu": device.id])
             return enter(.stopping, .reported(.warned, "\(failure) The job is being stopped.", reason: reason))
         }

@@ -58,7 +58,7 @@ extension JobTable {
             var change = JobChange(job, at: time, in: cluster)
             if job.state == .queued, job.assignedNode == node {
                 try? change.unassign(because: "Is placed again, because the GPUs of node \(node) have changed.")
-            } else if let migration = job.migration, migration.destination == node, !migration.isHandedOver {
+            } else if let migration = job.migrations.current, migration.destination == node, !migration.isHandedOver {
                 change.abandonMigration(because: "the GPUs of node \(node) have changed")
             }
             store(change, into: &acceptance)

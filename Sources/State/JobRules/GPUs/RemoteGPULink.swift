@@ -5,8 +5,6 @@ package import StateCore
 ///
 /// Each record has what its node needs to know of the other, because a worker's view has only its own jobs. A server
 /// has one container and one client, and the client's next placement creates a new server.
-///
-/// Stored since state format 11.
 package struct RemoteGPULink: Sendable, Codable, Equatable {
     /// Why a client is being stopped.
     struct Failure: Sendable, Codable, Equatable {
@@ -34,7 +32,7 @@ package struct RemoteGPULink: Sendable, Codable, Equatable {
 
 extension JobRecord {
     /// Whether the job holds a GPU for a job on another node.
-    package var isGPUServer: Bool { remoteGPU?.isServer == true }
+    package var isGPUServer: Bool { resources.remoteGPU?.isServer == true }
 
     /// Refuses the operation if this job is the server of a remote GPU.
     package func requireNotGPUServer(_ action: String) throws(Refusal) {
@@ -53,14 +51,14 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        guard let record = records[id], let link = record.remoteGPU else { return }
+        guard let record = records[id], let link = record.resources.remoteGPU else { return }
         var server = JobChange(record, at: time, in: cluster)
-        if let peer = records[link.peer], peer.remoteGPU?.peer == id, peer.isPlaced {
+        if let peer = records[link.peer], peer.resources.remoteGPU?.peer == id, peer.isPlaced {
             var client = JobChange(peer, at: time, in: cluster)
             if record.isPlaced, record.state != .stopping {
                 server.follow(peer)
-                client.record.remoteGPU?.peerAddress = record.address?.address
-                client.record.remoteGPU?.isReady = link.isReady
+                client.record.resources.remoteGPU?.peerAddress = record.address?.address
+                client.record.resources.remoteGPU?.isReady = link.isReady
             } else {
                 client.stop(without: record)
                 server.releaseServer()
@@ -81,23 +79,23 @@ extension JobChange {
         guard record.isGPUServer, record.state.mayHaveContainer else {
             throw Refusal(.stale, "Job \(record.id) is not a GPU server that runs.")
         }
-        record.remoteGPU?.isReady = true
+        record.resources.remoteGPU?.isReady = true
     }
 
     fileprivate mutating func follow(_ client: JobRecord) {
-        record.remoteGPU?.peerAddress = client.address?.address
+        record.resources.remoteGPU?.peerAddress = client.address?.address
         record.specification.scheduling.timeLimit = RemoteGPUProfile.serverTimeLimit(for: client.specification)
         // Freezing the server earlier would keep the client from starting.
         let mayFreeze = client.incarnationStarted != nil
-        record.pause = mayFreeze ? client.pause : nil
-        record.lock = mayFreeze ? client.lock : nil
+        record.blockers.pause = mayFreeze ? client.blockers.pause : nil
+        record.blockers.lock = mayFreeze ? client.blockers.lock : nil
     }
 
     /// Ends the server, and closes its firewall at once, since another job may get the client's address.
     fileprivate mutating func releaseServer() {
-        guard !record.state.isFinal, record.remoteGPU?.isReleased == false else { return }
-        record.remoteGPU?.isReleased = true
-        record.remoteGPU?.peerAddress = nil
+        guard !record.state.isFinal, record.resources.remoteGPU?.isReleased == false else { return }
+        record.resources.remoteGPU?.isReleased = true
+        record.resources.remoteGPU?.peerAddress = nil
         guard record.state.mayHaveContainer else { return finish(.gpuServerReleased) }
         guard record.state != .stopping else { return }
         record.request = .move(grace: .zero, requested: time, by: record.submitter)
@@ -106,7 +104,7 @@ extension JobChange {
 
     /// Ends the server with its container, since a new container would lack the client's data.
     mutating func gpuServerEnded(_ exit: ContainerExit, cause: String?) {
-        record.ledger.finishContainer()
+        record.progress.ledger.finishContainer()
         record.lastExit = exit
         if case .cancel(_, _, let user) = record.request { return finish(.cancelled(by: user)) }
         var message = cause ?? ExitDiagnosis(exit, of: record).message
@@ -117,7 +115,7 @@ extension JobChange {
             let profile = record.specification.resources.gpuOptions.remoteProfile?.name ?? ""
             message =
                 "It ran out of memory (OOM). An administrator can raise `resources.memory` in profile '\(profile)'."
-        case _ where record.remoteGPU?.isReleased == true: return finish(.gpuServerReleased)
+        case _ where record.resources.remoteGPU?.isReleased == true: return finish(.gpuServerReleased)
         default: break
         }
         finish(.reported(.failed, message))
@@ -150,7 +148,7 @@ extension JobChange {
             guard failure.isLoss else { return retry(failure.exit, ran: nil, because: failure.message) }
             return requeue(.reported(.queued, failure.message), notBefore: time + Self.replacementDelay)
         }
-        record.remoteGPU?.failure = failure
+        record.resources.remoteGPU?.failure = failure
         let grace = min(record.specification.stopGrace, ContainerSetup.defaultGracePeriod)
         record.request = .move(grace: grace, requested: time, by: record.submitter)
         enter(.stopping, .reported(.warned, "\(failure.message) The job is being stopped.", reason: reason))
@@ -158,13 +156,13 @@ extension JobChange {
 
     /// Clears and returns the end of the server for which the job was stopped, which replaces the job's own exit.
     mutating func takeServerFailure(_ exit: ContainerExit) -> (exit: ContainerExit, cause: String)? {
-        guard let failure = record.remoteGPU?.failure else { return nil }
-        record.remoteGPU?.failure = nil
+        guard let failure = record.resources.remoteGPU?.failure else { return nil }
+        record.resources.remoteGPU?.failure = nil
         guard case .move(_, let requested, _) = record.request else { return nil }
         record.request = nil
         // The job completed before its server ended, and only its report came later.
         if exit.isSuccess, time < requested { return nil }
-        trigger = Reason(.gpuServerEnded, job: record.remoteGPU?.peer)
+        trigger = Reason(.gpuServerEnded, job: record.resources.remoteGPU?.peer)
         return (failure.exit, failure.message)
     }
 }

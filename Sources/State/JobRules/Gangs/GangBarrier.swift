@@ -16,19 +16,21 @@ package enum GangBarrier: String, Sendable, Codable {
 extension JobChange {
     mutating func reachBarrier(_ incarnation: Incarnation, of generation: CheckpointGeneration) throws(Refusal) {
         try require(incarnation)
-        let current = record.state == .restoring ? record.resumption?.generation : record.openCheckpoint?.generation
+        let current =
+            record.state == .restoring ? record.checkpoints.resumption?.generation : record.checkpoints.open?.generation
         guard current == generation else {
             throw Refusal(.stale, "Checkpoint \(generation) of job \(record.id) is not being taken or restored.")
         }
         // A network lock is lost when its agent exits, so a restarted agent must not rejoin the same checkpoint.
-        guard record.barrier == nil || record.state == .restoring else {
+        guard record.checkpoints.barrier == nil || record.state == .restoring else {
             throw Refusal(.stale, "The network of job \(record.id) was locked for checkpoint \(generation) before.")
         }
-        record.barrier = record.barrier ?? .reached
+        record.checkpoints.barrier = record.checkpoints.barrier ?? .reached
     }
 
     mutating func stopForShutdown() throws(Refusal) {
-        guard record.state == .running || record.state == .checkpointing, record.request == nil, record.migration == nil
+        guard record.state == .running || record.state == .checkpointing, record.request == nil,
+            record.migrations.current == nil
         else {
             throw refuse("it cannot be stopped with a checkpoint now", "Try again.")
         }

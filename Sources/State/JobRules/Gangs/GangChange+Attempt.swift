@@ -53,22 +53,22 @@ extension GangChange {
     /// Completes, fails or requeues the gang by the same rules as a single job.
     mutating func concludeAttempt() {
         let first = members[0].record
-        gang.record.outputWarning = members.compactMap(\.record.outputWarning).first
-        if members.contains(where: { $0.record.hasKeptFiles == true }) { gang.record.hasKeptFiles = true }
+        gang.record.result.outputWarning = members.compactMap(\.record.result.outputWarning).first
+        if members.contains(where: { $0.record.result.hasKeptFiles }) { gang.record.result.hasKeptFiles = true }
         if members.contains(where: { $0.record.member?.isReleased == true && $0.record.firstStarted != nil }) {
             // A short program may end before the last member's start is reported.
             gang.record.firstStarted = gang.record.firstStarted ?? members.compactMap(\.record.firstStarted).min()
         }
         if gang.record.state == .stopping, gang.record.request?.endsAttempt == true {
             gang.handleContainerEnd(first.member?.end?.exit ?? .lost)
-        } else if let open = gang.record.openCheckpoint, let entry = gang.record.checkpoint(open.generation) {
+        } else if let open = gang.record.checkpoints.open, let entry = gang.record.checkpoint(open.generation) {
             gang.closeCheckpoint(open, with: entry)
         } else if concludeFailedRestore() {
             return
         } else if hasSucceeded {
-            gang.record.keptOutput = members.compactMap(\.record.keptOutput).first
+            gang.record.result.keptOutput = members.compactMap(\.record.result.keptOutput).first
             // Another member may report an OOM kill only when it is stopped, after member 0 has succeeded.
-            let wasKilled = members.contains { $0.record.oomKillReported != nil }
+            let wasKilled = members.contains { $0.record.result.oomKillReported != nil }
             gang.handleContainerEnd(
                 wasKilled ? .signalled(number: SignalName.kill, isOutOfMemory: true) : .exited(code: 0)
             )
@@ -82,7 +82,7 @@ extension GangChange {
         } else {
             gang.record.request = nil
             let event = JobEvent.reported(.queued, "\(gang.record.message) All members are placed again.")
-            gang.requeue(event, notBefore: members.compactMap(\.record.notBefore).max())
+            gang.requeue(event, notBefore: members.compactMap(\.record.attempts.notBefore).max())
         }
     }
 }

@@ -14,12 +14,13 @@ extension GangChange {
 
     /// Updates the gang's entries from their parts, applies retention, and marks parts without an entry for deletion.
     mutating func reconcileCatalog() {
-        for index in gang.record.catalog.indices where gang.record.catalog[index].state != .retiring { update(index) }
+        for index in gang.record.checkpoints.catalog.indices
+        where gang.record.checkpoints.catalog[index].state != .retiring { update(index) }
         gang.applyCheckpointRetention()
-        gang.record.catalog.removeAll { $0.state == .retiring }
-        let openGeneration = gang.record.state == .checkpointing ? gang.record.openCheckpoint?.generation : nil
+        gang.record.checkpoints.catalog.removeAll { $0.state == .retiring }
+        let openGeneration = gang.record.state == .checkpointing ? gang.record.checkpoints.open?.generation : nil
         for number in members.indices {
-            for (index, part) in members[number].record.catalog.enumerated()
+            for (index, part) in members[number].record.checkpoints.catalog.enumerated()
             where part.generation != openGeneration && gang.record.checkpoint(part.generation) == nil {
                 members[number].retire(index)
             }
@@ -27,22 +28,22 @@ extension GangChange {
     }
 
     private mutating func update(_ index: Int) {
-        let entry = gang.record.catalog[index]
+        let entry = gang.record.checkpoints.catalog[index]
         let nodes = gang.nodes
         func copyCounts(_ part: CatalogEntry) -> (Int, Int) { (nodes.liveHolders(of: part).count, part.holders.count) }
         guard let parts = parts(of: entry.generation),
             let leastReplicated = parts.min(by: { copyCounts($0) < copyCounts($1) })
         else { return gang.retire(index) }
         // The checkpoint is only as durable and available as the part with the fewest copies.
-        gang.record.catalog[index].node = leastReplicated.holders[0]
-        gang.record.catalog[index].changeCopies {
+        gang.record.checkpoints.catalog[index].node = leastReplicated.holders[0]
+        gang.record.checkpoints.catalog[index].changeCopies {
             $0.holders = leastReplicated.holders
             $0.wanted = Set(parts.flatMap(\.wantedCopies)).sorted()
         }
         guard entry.state == .complete, let number = parts.firstIndex(where: { $0.state == .damaged }) else { return }
         let damage = "member \(number): \(parts[number].damage ?? "no details")"
-        gang.record.catalog[index].state = .damaged
-        gang.record.catalog[index].damage = damage
+        gang.record.checkpoints.catalog[index].state = .damaged
+        gang.record.checkpoints.catalog[index].damage = damage
         gang.emit(.checkpointDamaged(entry.generation, damage))
     }
 
@@ -97,7 +98,7 @@ extension JobTable {
     ///
     /// For a gang, every node that has a part is listed as a holder.
     package func listedCheckpoints(of job: JobRecord) -> [CatalogEntry] {
-        let entries = job.catalog.filter { $0.state == .complete || $0.state == .damaged }
+        let entries = job.checkpoints.catalog.filter { $0.state == .complete || $0.state == .damaged }
         guard job.role.isGang else { return entries }
         let members = members(of: job.id)
         return entries.map { entry in

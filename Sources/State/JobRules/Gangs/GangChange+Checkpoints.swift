@@ -13,10 +13,10 @@ extension GangChange {
             adoptMemberEviction()
             if case .checkpoint = gang.record.request { try? beginCheckpoint() }
         }
-        if members.allSatisfy({ $0.record.barrier != nil }) {
-            for number in members.indices { members[number].record.barrier = .open }
+        if members.allSatisfy({ $0.record.checkpoints.barrier != nil }) {
+            for number in members.indices { members[number].record.checkpoints.barrier = .open }
         }
-        guard gang.record.state == .checkpointing, let open = gang.record.openCheckpoint else { return }
+        guard gang.record.state == .checkpointing, let open = gang.record.checkpoints.open else { return }
         if let ended = members.first(where: { $0.record.state != .checkpointing })?.record {
             let reason = "\(ended.memberTitle) has ended, and a checkpoint needs all members."
             try? failCheckpoint(open.generation, reason: reason, isInterrupted: false)
@@ -25,7 +25,7 @@ extension GangChange {
         }
     }
 
-    private var isMigrating: Bool { members.contains { $0.record.migration != nil } }
+    private var isMigrating: Bool { members.contains { $0.record.migrations.current != nil } }
 
     /// Requests a checkpoint that stops the whole gang, if a member must leave its node and cannot migrate.
     private mutating func adoptMemberEviction() {
@@ -40,8 +40,8 @@ extension GangChange {
         guard !isMigrating else { throw gang.refuse("a member is migrating", "Try again when that is done.") }
         try gang.beginCheckpoint(gang.record.incarnation)
         for number in members.indices where members[number].record.state == .running {
-            members[number].record.lastGeneration = gang.record.lastGeneration
-            members[number].record.openCheckpoint = gang.record.openCheckpoint
+            members[number].record.checkpoints.lastGeneration = gang.record.checkpoints.lastGeneration
+            members[number].record.checkpoints.open = gang.record.checkpoints.open
             members[number].enter(.checkpointing, gang.record.message)
         }
     }
@@ -58,8 +58,8 @@ extension GangChange {
 
     private mutating func record(_ open: OpenCheckpoint, _ parts: [CatalogEntry]) {
         for number in members.indices {
-            let index = members[number].record.catalog.firstIndex { $0.generation == open.generation }
-            if let index { members[number].record.catalog[index].state = .complete }
+            let index = members[number].record.checkpoints.catalog.firstIndex { $0.generation == open.generation }
+            if let index { members[number].record.checkpoints.catalog[index].state = .complete }
         }
         // A gang that is stopping keeps its open checkpoint, which `concludeAttempt` closes.
         if open.stops { stop(grace: .zero, "Is being stopped with checkpoint \(open.generation).") }
@@ -70,9 +70,9 @@ extension GangChange {
 
     private mutating func endMemberCheckpoints(dropsRequests: Bool) {
         for number in members.indices where members[number].record.state == .checkpointing {
-            members[number].record.openCheckpoint = nil
-            members[number].record.lastCheckpointAttempt = time
-            members[number].record.failedCheckpoints = gang.record.failedCheckpoints
+            members[number].record.checkpoints.open = nil
+            members[number].record.checkpoints.lastAttempt = time
+            members[number].record.checkpoints.failures = gang.record.checkpoints.failures
             if dropsRequests { members[number].record.request = nil }
             members[number].enter(.running, members[number].record.runningMessage)
         }

@@ -15,9 +15,9 @@ extension GangChange {
 
     /// Requeues the gang if a member's failed restore ended the attempt; returns false otherwise.
     mutating func concludeFailedRestore() -> Bool {
-        guard let resumption = gang.record.resumption,
-            let member = members.first(where: { $0.record.restoreRetry != nil })?.record,
-            let retryState = member.restoreRetry
+        guard let resumption = gang.record.checkpoints.resumption,
+            let member = members.first(where: { $0.record.checkpoints.restoreRetry != nil })?.record,
+            let retryState = member.checkpoints.restoreRetry
         else { return false }
         let reason = "\(member.memberTitle): \(retryState.reason)"
         if retryState.code == .checkpointOutdated {
@@ -45,8 +45,8 @@ extension JobChange {
         record.flow?.member?.end = end
         handleContainerEnd(exit)
         guard hasEndedAttempt else { return }
-        let code = failure.hasExternalCause == true ? failure.code ?? .restoreBlocked : nil
-        record.restoreRetry = RestoreRetry(reason: failure.reason, tries: 1, code: code)
+        let code = failure.hasExternalCause ? failure.code ?? .restoreBlocked : nil
+        record.checkpoints.restoreRetry = RestoreRetry(reason: failure.reason, tries: 1, code: code)
         enter(.suspended, .restoreFailed(failure.generation, failure.reason))
     }
 
@@ -57,20 +57,22 @@ extension JobChange {
     /// from is dropped.
     mutating func retryFromCheckpoint(after diagnosis: String, ran: Duration?, in delay: Duration) -> Bool {
         guard record.role.isGang, record.specification.checkpoint.recovery == .restore else { return false }
-        if record.retriesUsed > 1, let used = newestRestorable(before: nil), used.incarnation < record.incarnation,
-            let index = record.catalog.firstIndex(of: used)
+        if record.attempts.retriesUsed > 1, let used = newestRestorable(before: nil),
+            used.incarnation < record.incarnation,
+            let index = record.checkpoints.catalog.firstIndex(of: used)
         {
             retire(index)
         }
         guard let entry = newestRestorable(before: nil) else { return false }
-        let why = "\(diagnosis) Retry \(record.retriesUsed) of \(record.specification.retries.limit) in \(delay.text)."
+        let why =
+            "\(diagnosis) Retry \(record.attempts.retriesUsed) of \(record.specification.retries.limit) in \(delay.text)."
         requeueToRestore(from: entry, because: why, notBefore: time + delay, ranSince: ran.map { time - $0 })
         return true
     }
 
     /// Revises a queued gang's choice of checkpoint if a part of that checkpoint has been damaged or lost.
     fileprivate mutating func reviewResumption() {
-        guard record.state == .queued, let resumption = record.resumption else { return }
+        guard record.state == .queued, let resumption = record.checkpoints.resumption else { return }
         guard let entry = record.checkpoint(resumption.generation), entry.state == .complete else {
             return chooseFallback(
                 after: resumption,
@@ -91,12 +93,14 @@ extension JobChange {
 
     /// Prepares a member for the next attempt, from its part of the gang's checkpoint or from the beginning.
     fileprivate mutating func awaitAttempt(of gang: JobRecord) {
-        record.resumption = gang.resumption
-        record.restoreRetry = nil
-        record.keptOutput = nil
-        record.outputWarning = nil
+        record.checkpoints.resumption = gang.checkpoints.resumption
+        record.checkpoints.restoreRetry = nil
+        record.result.keptOutput = nil
+        record.result.outputWarning = nil
         guard gang.state == .queued else { return enter(.suspended, "Stopped with the other members.") }
-        fallBack(to: gang.resumption.flatMap { record.checkpoint($0.generation) }?.consumed ?? Duration.zero)
+        fallBack(
+            to: gang.checkpoints.resumption.flatMap { record.checkpoint($0.generation) }?.consumed ?? Duration.zero
+        )
         requeue("Waits for the next attempt.")
     }
 }

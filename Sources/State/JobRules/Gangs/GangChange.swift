@@ -27,7 +27,7 @@ struct GangChange {
     }
 
     mutating func assign(to nodes: [NodeID], because reason: String, in cluster: JobContext) throws(Refusal) {
-        guard gang.record.state == .queued, gang.record.notBefore ?? time <= time else {
+        guard gang.record.state == .queued, gang.record.attempts.notBefore ?? time <= time else {
             throw gang.refuse("it does not wait for nodes", "There is nothing to do.")
         }
         try gang.requireUngated()
@@ -41,13 +41,13 @@ struct GangChange {
         let attempt = gang.record.takeIncarnation()
         for (number, node) in zip(members.indices, nodes) {
             members[number].record.flow?.member = MemberStatus(number: number, attempt: attempt)
-            members[number].record.notBefore = nil
+            members[number].record.attempts.notBefore = nil
             try members[number].place(on: node, because: "It is member \(number) of attempt \(attempt).")
         }
-        gang.record.notBefore = nil
+        gang.record.attempts.notBefore = nil
         gang.clampTimeLimitToNotAfter()
         gang.enter(
-            members.contains { $0.record.resumption != nil } ? .restoring : .starting,
+            members.contains { $0.record.checkpoints.resumption != nil } ? .restoring : .starting,
             .reported(.placed, reason)
         )
     }
@@ -71,7 +71,7 @@ struct GangChange {
     mutating func expireStart(of attempt: Incarnation) throws(Refusal) {
         try gang.require(attempt)
         func isUnready(_ member: JobRecord) -> Bool {
-            member.state == .restoring ? member.barrier == nil : member.member?.isReady != true
+            member.state == .restoring ? member.checkpoints.barrier == nil : member.member?.isReady != true
         }
         let lateIndex =
             members.firstIndex { isUnready($0.record) }
@@ -86,30 +86,34 @@ struct GangChange {
         guard gang.record.state == .restoring else { return }
         // Count the timeout as a blocked restore rather than a failed start, because repeated failed starts would end
         // the job and delete its checkpoints.
-        members[lateIndex].record.restoreRetry = RestoreRetry(reason: reason, tries: 1, code: .restoreBlocked)
+        members[lateIndex].record.checkpoints.restoreRetry = RestoreRetry(
+            reason: reason,
+            tries: 1,
+            code: .restoreBlocked
+        )
     }
 
     /// Aggregates the members' CPU time, nodes, warnings, allocations and run time in the gang's record.
     mutating func updateTotals() {
         let records = members.map(\.record)
         let time = time
-        gang.record.ledger.rollBack(to: records.reduce(.zero) { $0 + $1.ledger.total })
+        gang.record.progress.ledger.rollBack(to: records.reduce(.zero) { $0 + $1.progress.ledger.total })
         gang.record.flow = gang.record.flow ?? Flow()
         gang.record.flow?.memberNodes = Set(records.compactMap { $0.assignedNode ?? $0.node }).sorted()
-        gang.record.lost = records.reduce(.zero) { $0 + $1.lost }
+        gang.record.progress.lost = records.reduce(.zero) { $0 + $1.progress.lost }
         gang.record.collectWarnings(of: records)
         gang.record.collectMeasurements(of: records)
         let running = records.filter(\.state.mayHaveContainer)
-        gang.record.allocation = running.reduce(.zero) { $0 + $1.allocation }
-        let isFrozen = !running.isEmpty && running.allSatisfy { $0.frozen != nil }
-        gang.record.frozen = isFrozen ? gang.record.incarnation : nil
+        gang.record.resources.allocation = running.reduce(.zero) { $0 + $1.resources.allocation }
+        let isFrozen = !running.isEmpty && running.allSatisfy { $0.blockers.frozen != nil }
+        gang.record.blockers.frozen = isFrozen ? gang.record.incarnation : nil
         // The gang's run time does not advance while its members stop. Otherwise a gang that has failed could reach its
         // time limit, and be reported as timed out.
-        guard gang.record.state != .stopping || gang.record.clock?.since != nil else { return }
+        guard gang.record.state != .stopping || gang.record.accounting.clock?.since != nil else { return }
         let spent = records.map { $0.runTime(at: time) }.max() ?? .zero
-        let isClockRunning = gang.record.state != .stopping && records.contains { $0.clock?.since != nil }
-        if spent != gang.record.runTime(at: time) || isClockRunning != (gang.record.clock?.since != nil) {
-            gang.record.clock = RunClock(spent: spent, since: isClockRunning ? time : nil)
+        let isClockRunning = gang.record.state != .stopping && records.contains { $0.accounting.clock?.since != nil }
+        if spent != gang.record.runTime(at: time) || isClockRunning != (gang.record.accounting.clock?.since != nil) {
+            gang.record.accounting.clock = RunClock(spent: spent, since: isClockRunning ? time : nil)
         }
     }
 }

@@ -71,7 +71,7 @@ extension JobTable {
     /// step would take quadratic time.
     func awaitsOtherMembers(_ job: JobRecord) -> Bool {
         guard let member = job.member, let gang = job.parent.flatMap(self.job) else { return false }
-        if job.catalog.contains(where: { $0.state == .damaged }) { return false }
+        if job.checkpoints.catalog.contains(where: { $0.state == .damaged }) { return false }
         let count = gang.specification.memberCount
         let others = (1..<count).lazy.map { self.job(gang.id.child((member.number + $0) % count)) }
         switch (gang.state, job.state) {

@@ -18,10 +18,10 @@ extension JobChange {
         let wasStopped = cause == nil && isResultOfStop(exit)
         let end = record.member?.end ?? MemberEnd(exit: exit, time: time, cause: cause, wasStopped: wasStopped)
         record.flow?.member?.end = end
-        record.ledger.finishContainer()
+        record.progress.ledger.finishContainer()
         record.lastExit = exit
         record.request = nil
-        record.openCheckpoint = nil
+        record.checkpoints.open = nil
         record.incarnationStarted = nil
         // The gang's merged log uses this event to show that a part of the output is on a lost node.
         if let cause { emit(.reported(.restarted, cause)) }
@@ -49,7 +49,7 @@ extension JobChange {
         if record.state == .stopping, record.request?.grace ?? .zero <= grace { return }
         let requested = record.state == .stopping ? record.stateSince : time
         record.request = .move(grace: grace, requested: requested, by: record.submitter)
-        let open = record.openCheckpoint.take()
+        let open = record.checkpoints.open.take()
         enter(.stopping, "Is being stopped with the other members.")
         if let exit = open?.exit { handleContainerEnd(exit) }
     }
@@ -58,12 +58,12 @@ extension JobChange {
     mutating func syncWith(gang: JobRecord) {
         guard !record.state.isFinal else { return }
         record.specification.scheduling = gang.specification.scheduling
-        record.doubts = gang.doubts
-        record.doubts?.isKept = nil
+        record.result.doubts = gang.result.doubts
+        record.result.doubts?.isKept = false
         // Freezing a member before all members are running would keep the others from starting.
         let mayFreeze = gang.incarnationStarted != nil && record.state.mayHaveContainer
-        record.pause = mayFreeze ? gang.pause : nil
-        record.lock = mayFreeze ? gang.lock : nil
+        record.blockers.pause = mayFreeze ? gang.blockers.pause : nil
+        record.blockers.lock = mayFreeze ? gang.blockers.lock : nil
         guard gang.state.isFinal else { return }
         let end = record.member?.end
         if gang.state == .completed || end?.isSuccess == true {

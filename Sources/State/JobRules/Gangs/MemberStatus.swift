@@ -76,9 +76,9 @@ extension JobRecord {
     /// The CPU time that counts towards the objective.
     ///
     /// For a gang, or a job with a declared run time, this is the elapsed run time multiplied by its vCPUs.
-    package func progress(at time: Timestamp) -> Duration {
+    package func creditedCPUTime(at time: Timestamp) -> Duration {
         role.isGang || specification.declaredRunTime != nil
-            ? runTime(at: time) * (fixedAllocation?.rawValue ?? 0) : ledger.total
+            ? runTime(at: time) * (fixedAllocation?.rawValue ?? 0) : progress.ledger.total
     }
 
     /// Whether the job has a container, or is assigned to a node.
@@ -121,9 +121,9 @@ extension JobRecord {
         member.specification.notify = nil
         member.admission = nil
         member.specification.gang?.runTime = nil
-        member.metDeadline = nil
+        member.progress.metDeadline = nil
         // A stage-out destination holds a single file, so only member 0 writes to it.
-        if number > 0 { member.specification.files.stageOut = nil }
+        if number > 0 { member.specification.files.stageOut = [] }
         if number > 0, specification.outputDataset != nil { member.specification.files.output = nil }
         return member
     }

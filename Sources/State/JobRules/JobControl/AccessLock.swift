@@ -22,7 +22,9 @@ extension JobRecord {
     /// If the owner has only lost access to the account or queue, a running job is allowed to finish. A service
     /// instance never finishes, so it is frozen in that case too.
     var isPausedByLock: Bool {
-        guard let lock, state.mayHaveContainer, !specification.execution.isExternallyManaged else { return false }
+        guard let lock = blockers.lock, state.mayHaveContainer, !specification.execution.isExternallyManaged else {
+            return false
+        }
         return lock == .ownerDisabled || lock == .ownerRevoked || role.runsUntilStopped
     }
 
@@ -30,7 +32,7 @@ extension JobRecord {
     package var lockMessage: String? {
         let enableRemedy = "An administrator lets it continue with `godwit user enable \(submitter)`."
         let isApplied = specification.type.isDeclarative
-        switch lock {
+        switch blockers.lock {
         case nil: return nil
         case .ownerDisabled: return "Its owner \(submitter) is disabled. \(enableRemedy)"
         case .ownerRevoked: return "Its owner \(submitter) was revoked. \(enableRemedy)"
@@ -62,16 +64,16 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        guard let record = records[id], record.lock != lock else { return }
+        guard let record = records[id], record.blockers.lock != lock else { return }
         var change = JobChange(record, at: time, in: cluster)
-        change.record.lock = lock
+        change.record.blockers.lock = lock
         // The time in which a service was locked must not count towards its update's progress timeout.
         change.record.flow?.service?.update?.progressed = time
         if let sentence = change.record.lockMessage {
             change.emitAndUnassign(JobEvent(.suspended, reason: Reason(.held), sentence))
         } else {
             let sentence =
-                record.lock == .imageScan
+                record.blockers.lock == .imageScan
                 ? "It no longer waits for a scan of its image." : "Its owner may run it again."
             change.emitAndUnassign(JobEvent(.admitted, code: "released", sentence))
         }

@@ -28,16 +28,16 @@ extension JobTable {
     ) throws(Refusal) -> Acceptance {
         try change(id, at: time, in: cluster) { (change) throws(Refusal) in
             try change.require(incarnation)
-            guard change.record.state.mayHaveContainer, change.record.fullVolume?.name != name else { return }
+            guard change.record.state.mayHaveContainer, change.record.blockers.fullVolume?.name != name else { return }
             guard let name else {
-                change.record.fullVolume = nil
+                change.record.blockers.fullVolume = nil
                 return change.emit(JobEvent(.admitted, code: "released", "Its volume has space again."))
             }
             guard change.record.specification.volumes.contains(where: { $0.name == name }) else {
                 throw Refusal(.invalid, "Job \(id) does not mount that volume.")
             }
             let full = FullVolume(name: name, since: time)
-            change.record.fullVolume = full
+            change.record.blockers.fullVolume = full
             change.emit(JobEvent(.suspended, reason: Reason(.volumeFull), full.message))
         }
     }

@@ -22,7 +22,7 @@ extension JobChange {
                 try record.requireNotMirrored("held once it is submitted")
                 throw refuse("only a job that waits is held", "Pause it with `godwit job pause \(name)`.")
             }
-            setHold(\.hold, control)
+            setHold(\.blockers.hold, control)
         case .pause:
             try record.requireNotMirrored("paused")
             // An array is paused as a whole, including its waiting tasks.
@@ -30,22 +30,28 @@ extension JobChange {
             else {
                 throw refuse("only a job that runs is paused", "Keep it from starting with `godwit job hold \(name)`.")
             }
-            setHold(\.pause, control)
-        case .release where record.lock == .ownerRevoked && control.isAdministrator:
+            setHold(\.blockers.pause, control)
+        case .release where record.blockers.lock == .ownerRevoked && control.isAdministrator:
             // The access lock is not removed here, but by the access check that runs after this command is applied.
-            record.readmitted = time
-            record.hold = nil
+            record.blockers.readmitted = time
+            record.blockers.hold = nil
             emitAndUnassign(.released(control))
         case .release:
-            if record.hold == nil { try record.requireUnlocked() }
-            if record.hold == nil, record.isPaused { throw refuse("it is paused", "Run `godwit job resume \(name)`.") }
-            try clearHold(\.hold, control)
+            if record.blockers.hold == nil { try record.requireUnlocked() }
+            if record.blockers.hold == nil, record.isPaused {
+                throw refuse("it is paused", "Run `godwit job resume \(name)`.")
+            }
+            try clearHold(\.blockers.hold, control)
         case .resume:
-            if record.pause == nil { try record.requireUnlocked() }
-            if record.pause == nil, let full = record.fullVolume { throw Refusal(.conflict, full.message) }
-            if !record.isPaused, record.hold != nil { throw refuse("it is held", "Run `godwit job release \(name)`.") }
+            if record.blockers.pause == nil { try record.requireUnlocked() }
+            if record.blockers.pause == nil, let full = record.blockers.fullVolume {
+                throw Refusal(.conflict, full.message)
+            }
+            if !record.isPaused, record.blockers.hold != nil {
+                throw refuse("it is held", "Run `godwit job release \(name)`.")
+            }
             if !record.isPaused, record.state == .suspended { throw refuse("it is not paused", notRunningRemedy) }
-            try clearHold(\.pause, control)
+            try clearHold(\.blockers.pause, control)
         case .update:
             if let limit = control.atOnce { try setConcurrencyLimit(limit, by: control.by) }
             try update(control, shares: shares)

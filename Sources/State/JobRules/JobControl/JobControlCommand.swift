@@ -93,20 +93,18 @@ package struct HoldRecord: Sendable, Codable, Equatable {
     /// Whether that user acted as an administrator, in which case only an administrator may undo the hold or pause.
     package var isAdministrator: Bool
     /// Set if the job is held because this node's agent crashed on it.
-    ///
-    /// Stored since state format 11.
     package var crashedNode: NodeID?
 }
 
 extension JobRecord {
     /// Whether the job may not start; this includes a paused job that has lost its container.
-    package var isOnHold: Bool { hold != nil || pause != nil || lock != nil }
+    package var isOnHold: Bool { blockers.hold != nil || blockers.pause != nil || blockers.lock != nil }
 
     /// Whether a user, an access lock or a full volume has paused the job.
-    package var isPaused: Bool { pause != nil || isPausedByLock || fullVolume != nil }
+    package var isPaused: Bool { blockers.pause != nil || isPausedByLock || blockers.fullVolume != nil }
 
     /// Whether the container can be frozen now; a stop, a checkpoint or a migration needs it running.
-    package var mayBeFrozen: Bool { state == .running && request == nil && migration == nil }
+    package var mayBeFrozen: Bool { state == .running && request == nil && migrations.current == nil }
 
     /// Whether the container should be frozen now.
     package var shouldBeFrozen: Bool { isPaused && mayBeFrozen }
@@ -128,7 +126,7 @@ extension JobTable {
         case .frozen(let job, let incarnation, let isFrozen, let time):
             try change(job, at: time, in: cluster) { (change) throws(Refusal) in
                 try change.require(incarnation)
-                change.record.frozen = isFrozen ? incarnation : nil
+                change.record.blockers.frozen = isFrozen ? incarnation : nil
             }
         }
     }

@@ -2,8 +2,6 @@ package import JobModel
 import StateCore
 
 /// A user's change of a job's deadline or declared work; a nil field keeps the job's value.
-///
-/// Stored since state format 11.
 package struct ObjectiveChange: Sendable, Codable, Equatable {
     package var job: JobID
     package var by: UserID
@@ -46,8 +44,9 @@ package struct ObjectiveChange: Sendable, Codable, Equatable {
         if let runTime, runTime <= record.runTime(at: time) {
             return "has run for \(record.runTime(at: time).text) already. Give the total, which is more than that."
         }
-        guard let cpuTime, cpuTime <= record.ledger.total else { return nil }
-        return "has used \(record.ledger.total.text) of CPU time already. Give the total, which is more than that."
+        guard let cpuTime, cpuTime <= record.progress.ledger.total else { return nil }
+        return
+            "has used \(record.progress.ledger.total.text) of CPU time already. Give the total, which is more than that."
     }
 
     fileprivate func apply(to specification: inout JobSpecification) {
@@ -100,9 +99,9 @@ extension JobRecord {
     mutating func forgetVerdict() {
         let reason = sharesDeadline ? "It has the deadline of its array or workflow." : "Its objective was updated."
         admission = AdmissionSummary(verdict: .bestEffort, reason: reason)
-        metDeadline = nil
+        progress.metDeadline = nil
         flow?.sharedVerdict = nil
-        flow?.isGuaranteed = nil
+        flow?.isGuaranteed = false
     }
 }
 

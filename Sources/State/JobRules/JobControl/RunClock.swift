@@ -19,7 +19,7 @@ extension JobRecord {
     /// The resources that the job holds while it has a container.
     package var demand: Amounts {
         var demand = Amounts(specification.resources)
-        demand.vcpus = max(demand.vcpus, pinnedAllocation?.rawValue ?? 0)
+        demand.vcpus = max(demand.vcpus, resources.pinnedAllocation?.rawValue ?? 0)
         demand.memory = Double(memoryLimit?.rawValue ?? 0)
         if let gpus = assignment?.gpus { demand.gpus = gpus.fraction }
         return demand
@@ -34,14 +34,16 @@ extension JobRecord {
     /// since slowing it to finish just in time would leave no time for later tasks. A member of a gang (multi-node job)
     /// also gets all its vCPUs, since all ranks wait for the slowest rank.
     package var fixedAllocation: VCPUCount? {
-        guard pinnedAllocation == nil, sharesAdmittedArrayDeadline || isGuaranteed || specification.hasFixedCPUs else {
-            return pinnedAllocation
+        guard resources.pinnedAllocation == nil,
+            sharesAdmittedArrayDeadline || isGuaranteed || specification.hasFixedCPUs
+        else {
+            return resources.pinnedAllocation
         }
         return min(specification.resources.cpus, cpuLimit ?? specification.resources.cpus)
     }
 
     /// The job's run time, which excludes waiting, pauses and lost work.
-    package func runTime(at time: Timestamp) -> Duration { clock?.elapsed(at: time) ?? .zero }
+    package func runTime(at time: Timestamp) -> Duration { accounting.clock?.elapsed(at: time) ?? .zero }
 
     /// The run time that is left until the time limit; nil without a limit.
     package func runTimeLeft(at time: Timestamp) -> Duration? {
@@ -50,7 +52,8 @@ extension JobRecord {
 
     /// When the job reaches its time limit; nil without a limit, and while the job does not run.
     package var latestEnd: Timestamp? {
-        guard let limit = specification.scheduling.timeLimit, let clock, let since = clock.since else { return nil }
+        guard let limit = specification.scheduling.timeLimit, let clock = accounting.clock, let since = clock.since
+        else { return nil }
         return since + (limit - clock.spent)
     }
 }
@@ -60,11 +63,13 @@ extension JobChange {
     mutating func recordUsage(in usage: inout UsageLedger) {
         // A command without a timestamp never starts or ends a container.
         guard countsUsage, time != .epoch else { return }
-        if !record.state.mayHaveContainer || record.frozen != record.incarnation { record.frozen = nil }
-        if !record.state.mayHaveContainer, record.fullVolume != nil { record.fullVolume = nil }
+        if !record.state.mayHaveContainer || record.blockers.frozen != record.incarnation {
+            record.blockers.frozen = nil
+        }
+        if !record.state.mayHaveContainer, record.blockers.fullVolume != nil { record.blockers.fullVolume = nil }
         if record.state.isFinal {
-            record.hold = nil
-            record.pause = nil
+            record.blockers.hold = nil
+            record.blockers.pause = nil
         }
         // A gang is not charged itself: its members hold the resources and measure the run time.
         guard record.role.runsOnNode else { return }
@@ -73,26 +78,29 @@ extension JobChange {
         let isCharged = record.state.mayHaveContainer && record.node.flatMap { nodes[$0]?.owner } == nil
         var charge = isCharged ? record.demand : nil
         if record.member?.number ?? 0 > 0 { charge?.jobs = 0 }
-        guard charge != record.charged else { return }
-        usage.add((charge ?? .zero) - (record.charged ?? .zero), to: record.shareAccount, at: time)
-        record.charged = charge
+        guard charge != record.accounting.charged else { return }
+        usage.add((charge ?? .zero) - (record.accounting.charged ?? .zero), to: record.shareAccount, at: time)
+        record.accounting.charged = charge
     }
 
     private mutating func updateRunClock() {
-        if record.state.mayHaveContainer, let started = record.incarnationStarted, record.frozen == nil {
-            guard record.clock?.since == nil else { return }
+        if record.state.mayHaveContainer, let started = record.incarnationStarted, record.blockers.frozen == nil {
+            guard record.accounting.clock?.since == nil else { return }
             // A job that started before the upgrade to version 9 has no clock yet.
-            record.clock = RunClock(spent: record.runTime(at: time), since: record.clock == nil ? started : time)
-        } else if record.clock != nil {
-            record.clock = RunClock(spent: keptRunTime ?? record.runTime(at: time))
+            record.accounting.clock = RunClock(
+                spent: record.runTime(at: time),
+                since: record.accounting.clock == nil ? started : time
+            )
+        } else if record.accounting.clock != nil {
+            record.accounting.clock = RunClock(spent: keptRunTime ?? record.runTime(at: time))
         }
     }
 
     /// The run time at the point from which a queued job continues, so that repeated work does not count twice.
     private var keptRunTime: Duration? {
         guard record.state == .queued else { return nil }
-        let keepsIterations = record.completedIterations > 0 && record.specification.steps == nil
-        guard let resumption = record.resumption else { return keepsIterations ? nil : .zero }
+        let keepsIterations = record.progress.completedIterations > 0 && record.specification.steps == nil
+        guard let resumption = record.checkpoints.resumption else { return keepsIterations ? nil : .zero }
         return record.checkpoint(resumption.generation)?.runTime
     }
 
@@ -105,7 +113,7 @@ extension JobChange {
         else {
             return nil
         }
-        let mayContinue = has(.keptCheckpoints) && record.isContinuable && record.newestGoodCheckpoint != nil
+        let mayContinue = has(.keptCheckpoints) && record.isContinuable && record.checkpoints.newestGood != nil
         return .stoppedAtTimeLimit(limit, logFile: record.logFile, mayContinue: mayContinue)
     }
 

@@ -10,17 +10,25 @@ extension JobChange {
         try require(incarnation)
         guard let maximum = record.specification.resources.maxMemory, let limit = record.memoryLimit,
             let node = record.node, record.state.mayHaveContainer, record.state != .migrating,
-            min(used, maximum) > record.memoryShortage?.used ?? limit
+            min(used, maximum) > record.resources.memoryShortage?.used ?? limit
         else { throw Refusal(.stale, "Job \(record.id) has that much memory, or has asked for it.") }
-        if record.memoryShortage == nil {
-            record.memoryShortage = .init(node: node, incarnation: incarnation, since: time, used: used, limit: limit)
+        if record.resources.memoryShortage == nil {
+            record.resources.memoryShortage = .init(
+                node: node,
+                incarnation: incarnation,
+                since: time,
+                used: used,
+                limit: limit
+            )
         }
-        record.memoryShortage?.used = min(used, maximum)
+        record.resources.memoryShortage?.used = min(used, maximum)
     }
 
     mutating func growMemory(_ growth: MemoryGrowth) throws(Refusal) {
         try require(growth.incarnation)
-        guard let shortage = record.memoryShortage, shortage.nextLimit == nil, record.migration == nil else {
+        guard let shortage = record.resources.memoryShortage, shortage.nextLimit == nil,
+            record.migrations.current == nil
+        else {
             throw Refusal(.stale, "Job \(record.id) does not wait for a decision about its memory.")
         }
         let maximum = record.specification.resources.maxMemory ?? .zero
@@ -30,9 +38,9 @@ extension JobChange {
         let why = "It needs more than its \(shortage.limit) of memory. \(growth.reason)"
         switch growth.method {
         case .live:
-            record.limits.memory = growth.limit
+            record.resources.limits.memory = growth.limit
             guard let destination = growth.destination else {
-                record.memoryShortage?.limit = growth.limit
+                record.resources.memoryShortage?.limit = growth.limit
                 return emit(.memoryRaised(after: shortage, to: growth.limit))
             }
             try beginMigration(MigrationOrder(job: record.id, to: destination, by: nil, reason: why, time: time))
@@ -40,15 +48,15 @@ extension JobChange {
             guard record.canEvictWithCheckpoint(at: time) else {
                 throw refuse("it cannot stop with a checkpoint now", "Wait.")
             }
-            record.memoryShortage?.nextLimit = growth.limit
+            record.resources.memoryShortage?.nextLimit = growth.limit
             record.request = .checkpoint(stops: true, requested: time, moves: true)
             emit(.stopsForMemory(growth.limit, because: why))
         case .restart, .deny:
             guard record.state == .running, record.request == nil else {
                 throw refuse("another request is being carried out", "Wait.")
             }
-            record.memoryShortage?.nextLimit = growth.method == .deny ? shortage.limit : growth.limit
-            record.memoryShortage?.killReason = why
+            record.resources.memoryShortage?.nextLimit = growth.method == .deny ? shortage.limit : growth.limit
+            record.resources.memoryShortage?.killReason = why
             record.request = .move(grace: .zero, requested: time, by: record.submitter)
             enter(.stopping, "Is being killed for lack of memory (OOM).")
         }
@@ -58,7 +66,7 @@ extension JobChange {
     ///
     /// A restart with more memory uses no retry. `maxMemory` bounds the number of such restarts.
     mutating func handleMemoryKill(_ exit: ContainerExit) -> Bool {
-        guard let shortage = record.memoryShortage, let reason = shortage.killReason,
+        guard let shortage = record.resources.memoryShortage, let reason = shortage.killReason,
             case .move(_, let requested, _) = record.request
         else { return false }
         record.request = nil
@@ -101,28 +109,28 @@ extension JobChange {
     ///
     /// This runs after every transition, since a migration or a checkpoint can end in many ways.
     mutating func reconcileMemoryShortage() {
-        guard record.state != .migrating, var shortage = record.memoryShortage else { return }
-        record.memoryShortage = nil
+        guard record.state != .migrating, var shortage = record.resources.memoryShortage else { return }
+        record.resources.memoryShortage = nil
         if record.state.isFinal {
-            record.limits.memory = shortage.limit
+            record.resources.limits.memory = shortage.limit
         } else if !record.state.mayHaveContainer {
             let wanted = max(shortage.limit, shortage.nextLimit ?? shortage.used)
             let limit = whyUnobtainable(wanted) == nil ? wanted : shortage.limit
-            record.limits.memory = limit
+            record.resources.limits.memory = limit
             if limit > shortage.limit { emit(.memoryRaised(after: shortage, to: limit)) }
         } else if record.node != shortage.node {
             if let limit = record.memoryLimit, limit > shortage.limit {
                 emit(.memoryRaised(after: shortage, to: limit))
             }
         } else {
-            if record.migration == nil { record.limits.memory = shortage.limit }
+            if record.migrations.current == nil { record.resources.limits.memory = shortage.limit }
             if record.request == nil { shortage.nextLimit = nil }
             let isOpen = shortage.used > shortage.limit || shortage.nextLimit != nil
-            if isOpen, record.incarnation == shortage.incarnation { record.memoryShortage = shortage }
+            if isOpen, record.incarnation == shortage.incarnation { record.resources.memoryShortage = shortage }
         }
         guard record.state == .running, !record.shouldBeFrozen else { return }
         record.message =
-            record.memoryShortage == nil
+            record.resources.memoryShortage == nil
             ? record.runningMessage : "Is frozen until it gets more than its \(shortage.limit) of memory."
     }
 }

@@ -20,13 +20,13 @@ package struct MemoryShortage: Sendable, Codable, Equatable {
 extension JobRecord {
     /// The memory limit of one of the job's containers.
     package func memoryLimit(of container: Incarnation) -> ByteCount? {
-        memoryShortage.flatMap { $0.incarnation == container ? $0.limit : nil } ?? memoryLimit
+        resources.memoryShortage.flatMap { $0.incarnation == container ? $0.limit : nil } ?? memoryLimit
     }
 
     /// The record as it would be with another memory limit, for planning.
     package func withMemoryLimit(_ limit: ByteCount) -> JobRecord {
         var record = self
-        record.limits.memory = limit
+        record.resources.limits.memory = limit
         return record
     }
 }

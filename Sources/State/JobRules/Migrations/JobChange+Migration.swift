@@ -15,7 +15,7 @@ extension JobChange {
         guard record.state == .running, let source = record.node else {
             throw refuse("only a running job can be migrated", notRunningRemedy)
         }
-        if let current = record.migration {
+        if let current = record.migrations.current {
             throw refuse(
                 "it is migrating from \(current.source) to \(current.destination) already",
                 "Try again when that is done."
@@ -50,15 +50,15 @@ extension JobChange {
                 "Choose another node."
             )
         }
-        let number = (record.lastMigration ?? 0) + 1
-        record.lastMigration = number
-        record.migration = Migration(order, number: number, source: source, incarnation: record.incarnation)
+        let number = (record.migrations.lastNumber ?? 0) + 1
+        record.migrations.lastNumber = number
+        record.migrations.current = Migration(order, number: number, source: source, incarnation: record.incarnation)
         emit(.migrationPlanned(order, from: source))
     }
 
     /// The current migration; refuses any other number as stale.
     private func migration(_ number: UInt64) throws(Refusal) -> Migration {
-        guard let migration = record.migration, migration.number == number else {
+        guard let migration = record.migrations.current, migration.number == number else {
             throw Refusal(.stale, "Migration \(number) of job \(record.id) is over.")
         }
         return migration
@@ -68,8 +68,8 @@ extension JobChange {
         guard try migration(number).phase == .preparing else {
             throw Refusal(.stale, "Migration \(number) of job \(record.id) is prepared.")
         }
-        record.migration?.phase = .prepared
-        record.migration?.phaseSince = time
+        record.migrations.current?.phase = .prepared
+        record.migrations.current?.phaseSince = time
     }
 
     /// Aborts a migration before the handover; afterwards only the destination can end it.
@@ -82,19 +82,19 @@ extension JobChange {
 
     /// Ends a migration that has not been handed over, and records the failure.
     mutating func abandonMigration(because reason: String, declinedBy node: NodeID? = nil) {
-        guard let migration = record.migration else { return }
-        record.migration = nil
+        guard let migration = record.migrations.current else { return }
+        record.migrations.current = nil
         noteFailedMigration(reason, declinedBy: node)
         emit(.migrationAborted(migration, reason))
     }
 
     private mutating func noteFailedMigration(_ reason: String, declinedBy node: NodeID?) {
-        var failed = record.failedMigrations ?? FailedMigrations(count: 0, last: time, nodes: [], reason: reason)
+        var failed = record.migrations.failed ?? FailedMigrations(count: 0, last: time, nodes: [], reason: reason)
         failed.count += 1
         failed.last = time
         failed.reason = reason
         if let node { failed.nodes = Set(failed.nodes + [node]).sorted() }
-        record.failedMigrations = failed
+        record.migrations.failed = failed
     }
 
     /// Transfers the job to the destination, under a new incarnation.
@@ -106,16 +106,16 @@ extension JobChange {
         guard nodes[migration.destination]?.state == .active else {
             throw refuse("node \(migration.destination) is no longer available", "Abort the migration.")
         }
-        if let consumed = handover.consumed { record.ledger.record(consumed) }
-        migration.settled = record.ledger.endedContainersTime
-        migration.current = record.ledger.current
-        record.ledger.finishContainer()
+        if let consumed = handover.consumed { record.progress.ledger.record(consumed) }
+        migration.settled = record.progress.ledger.endedContainersTime
+        migration.current = record.progress.ledger.current
+        record.progress.ledger.finishContainer()
         checkObjective()
         migration.phase = .handedOver
         migration.phaseSince = time
         migration.handover = handover
         migration.next = record.takeIncarnation()
-        record.migration = migration
+        record.migrations.current = migration
         record.node = migration.destination
         record.assignment = JobAssignment(node: migration.destination, time: time, reason: migration.reason)
         record.assignment?.gpus = migration.destinationGPUs
@@ -131,24 +131,24 @@ extension JobChange {
         guard migration.phase == .handedOver, migration.handover?.isLazy == false else {
             throw Refusal(.stale, "Job \(record.id) is not being handed over with all of its memory.")
         }
-        if migration.releasesLocks == nil { emit(.locksReleased(migration)) }
-        record.migration?.releasesLocks = true
+        if !migration.releasesLocks { emit(.locksReleased(migration)) }
+        record.migrations.current?.releasesLocks = true
     }
 
     /// Records that the job runs at the destination.
     mutating func migrationStarted() {
-        guard let migration = record.migration, let handover = migration.handover else { return }
+        guard let migration = record.migrations.current, let handover = migration.handover else { return }
         let downtime = max(handover.downtime, time - handover.frozen)
         if migration.isRollback {
-            record.migration = nil
+            record.migrations.current = nil
             enter(.running, record.runningMessage)
             return emit(.migrationRolledBack(migration, downtime: downtime))
         }
-        record.migration?.phase = .running
-        record.migration?.phaseSince = time
-        record.failedMigrations = nil
-        record.failedCheckpoints = nil
-        record.lastMove = MeasuredMigration(
+        record.migrations.current?.phase = .running
+        record.migrations.current?.phaseSince = time
+        record.migrations.failed = nil
+        record.checkpoints.failures = nil
+        record.migrations.lastMeasured = MeasuredMigration(
             at: time,
             downtime: downtime,
             bytes: handover.bytes,
@@ -164,14 +164,14 @@ extension JobChange {
         guard migration.phase == .running, let handover = migration.handover else {
             throw Refusal(.stale, "Job \(record.id) does not run at its destination yet.")
         }
-        record.migration = nil
+        record.migrations.current = nil
         let total = max(.zero, time - migration.began)
         var waited: (pages: Duration, downtime: Duration)?
-        if let pageWait, var move = record.lastMove {
+        if let pageWait, var move = record.migrations.lastMeasured {
             let wait = min(max(.zero, pageWait), total)
             move.at = move.at + wait
             move.downtime += wait
-            record.lastMove = move
+            record.migrations.lastMeasured = move
             waited = (wait, move.downtime)
         }
         emit(.migrationCompleted(migration, in: total, raw: handover.bytes, sent: sent, waited: waited))
@@ -188,7 +188,7 @@ extension JobChange {
 
     /// Returns the job to its frozen container on the source; if the source is gone too, the container counts as lost.
     private mutating func returnToSource(because reason: String) {
-        guard let migration = record.migration else { return }
+        guard let migration = record.migrations.current else { return }
         let destination = migration.destination
         if migration.isRollback { return handleContainerEnd(.lost, cause: "Its migration failed, and \(reason).") }
         guard !migration.isSourceLost, nodes[migration.source]?.state.isLive == true else {
@@ -203,12 +203,12 @@ extension JobChange {
         )
         record.assignment?.gpus = migration.sourceGPUs
         noteFailedMigration(reason, declinedBy: destination)
-        if migration.releasesLocks == true { return rollBack(migration, because: reason) }
-        record.lastIncarnation = record.incarnation
+        if migration.releasesLocks { return rollBack(migration, because: reason) }
+        record.migrations.lastIncarnation = record.incarnation
         record.incarnation = migration.incarnation
-        record.ledger.endedContainersTime = migration.settled
-        record.ledger.current = migration.current
-        record.migration = nil
+        record.progress.ledger.endedContainersTime = migration.settled
+        record.progress.ledger.current = migration.current
+        record.migrations.current = nil
         let downtime = migration.handover.map { max($0.downtime, time - $0.frozen) } ?? .zero
         enter(.running, record.runningMessage)
         emit(.migrationFailed(migration, reason, downtime: downtime))
@@ -230,15 +230,15 @@ extension JobChange {
         rollback.sourceGPUs = failed.sourceGPUs
         rollback.destinationGPUs = failed.sourceGPUs
         rollback.next = record.takeIncarnation()
-        record.lastMigration = rollback.number
-        record.migration = rollback
+        record.migrations.lastNumber = rollback.number
+        record.migrations.current = rollback
         enter(.migrating, "Is being restored on node \(failed.source) after a failed migration.")
         emit(.migrationRollsBack(failed, sentence))
     }
 
     /// Handles the loss of a migration's source or destination; false if the ordinary recovery applies.
     mutating func migrationNodeGone(_ node: NodeID, cause: String) -> Bool {
-        guard let migration = record.migration else { return false }
+        guard let migration = record.migrations.current else { return false }
         switch (migration.phase, node) {
         case (.preparing, migration.destination), (.prepared, migration.destination):
             abandonMigration(because: cause, declinedBy: node)
@@ -246,7 +246,7 @@ extension JobChange {
             returnToSource(because: Self.clause(cause))
         case (.handedOver, migration.source), (.running, migration.source):
             guard !migration.isSourceLost else { return true }
-            record.migration?.isSourceLost = true
+            record.migrations.current?.isSourceLost = true
             emit(.migrationSourceGone(migration, because: cause))
         default: return false
         }
@@ -263,7 +263,7 @@ extension JobChange {
 
 extension JobRecord {
     /// The number that the job's next container will get; numbers are never reused.
-    package var nextIncarnation: Incarnation { max(incarnation, lastIncarnation ?? incarnation).next }
+    package var nextIncarnation: Incarnation { max(incarnation, migrations.lastIncarnation ?? incarnation).next }
 
     mutating func takeIncarnation() -> Incarnation {
         incarnation = nextIncarnation
@@ -275,14 +275,15 @@ extension JobRecord {
     /// The CLI of release 0.4.0 matches the exact text "Runs.".
     var runningMessage: String {
         if let place = specification.function?.remotePlace { return "Runs in \(place.title)." }
-        return totalIterations > 1 ? "Iteration \(completedIterations + 1) of \(totalIterations) runs." : "Runs."
+        return totalIterations > 1
+            ? "Iteration \(progress.completedIterations + 1) of \(totalIterations) runs." : "Runs."
     }
 
     /// The machine-readable form of the message of a job that runs, is mirrored or has failed in doubt; otherwise nil.
     package var stateReason: Reason? {
-        if state == .failed, doubts?.end != nil { return Reason(.resultInDoubt, node: node) }
+        if state == .failed, result.doubts?.end != nil { return Reason(.resultInDoubt, node: node) }
         if let mirror, state.mayHaveContainer { return mirror.asReason }
-        if state == .running, memoryShortage != nil { return Reason(.insufficientMemory, node: node) }
+        if state == .running, resources.memoryShortage != nil { return Reason(.insufficientMemory, node: node) }
         return state == .running ? Reason(totalIterations > 1 ? .iterating : .running) : nil
     }
 }
@@ -292,7 +293,12 @@ extension JobRecord {
     package func migrating(_ order: MigrationOrder) -> JobRecord {
         guard let node else { return self }
         var moved = self
-        moved.migration = Migration(order, number: (lastMigration ?? 0) + 1, source: node, incarnation: incarnation)
+        moved.migrations.current = Migration(
+            order,
+            number: (migrations.lastNumber ?? 0) + 1,
+            source: node,
+            incarnation: incarnation
+        )
         return moved
     }
 }

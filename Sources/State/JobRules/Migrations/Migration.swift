@@ -71,17 +71,13 @@ package struct Migration: Sendable, Codable, Equatable {
     /// Whether the source was lost after the handover, together with the pages that were not fetched yet.
     package internal(set) var isSourceLost = false
     /// Set when the source may kill its container to release the job's file locks.
-    ///
-    /// Stored since state format 11.
-    package internal(set) var releasesLocks: Bool?
+    @OmitEmpty package internal(set) var releasesLocks = false
     /// The CPU time of the job's earlier containers (`settled`) and of its current container at the handover.
     ///
     /// Both values are restored if the job returns to the source.
     var settled: Duration = .zero
     var current: Duration = .zero
     /// The job's GPUs on the source and on the destination.
-    ///
-    /// Stored since state format 10.
     var sourceGPUs: GPUAllocation?
     var destinationGPUs: GPUAllocation?
 
@@ -179,7 +175,7 @@ package enum MigrationTask: Sendable, Equatable {
 extension JobRecord {
     /// A node's next step in the job's migration; nil if it has none.
     package func migrationTask(on node: NodeID) -> MigrationTask? {
-        guard let migration else { return nil }
+        guard let migration = migrations.current else { return nil }
         switch (migration.phase, node) {
         case (.preparing, migration.destination): return .prepare
         case (.prepared, migration.destination): return .await
@@ -193,17 +189,18 @@ extension JobRecord {
 
     /// Whether the leader may migrate the job now: it runs, has no pending request, and is not backing off.
     package func mayMigrate(at now: Timestamp) -> Bool {
-        guard state == .running, request == nil, migration == nil, !specification.execution.isExternallyManaged else {
+        guard state == .running, request == nil, migrations.current == nil, !specification.execution.isExternallyManaged
+        else {
             return false
         }
-        return failedMigrations.map { $0.last > now || $0.backoffEnd <= now } ?? true
+        return migrations.failed.map { $0.last > now || $0.backoffEnd <= now } ?? true
     }
 
     /// The nodes on which the job occupies capacity.
     package var occupiedNodes: [NodeID] {
         guard !specification.isRemoteCall else { return [] }
         var nodes = state.mayHaveContainer ? [node] : [assignedNode]
-        if let migration { nodes += [migration.source, migration.destination] }
+        if let migration = migrations.current { nodes += [migration.source, migration.destination] }
         return Set(nodes.compactMap { $0 }).sorted()
     }
 }
@@ -226,10 +223,12 @@ extension JobRecord {
     /// A handover that the agent has proposed may still be in flight. So the agent can trust the result only after one
     /// of its later proposals has been applied.
     package func verdict(on incarnation: Incarnation, at node: NodeID, migration number: UInt64) -> MigrationVerdict {
-        if let migration, migration.number == number, migration.source == node, migration.isHandedOver {
+        if let migration = migrations.current, migration.number == number, migration.source == node,
+            migration.isHandedOver
+        {
             return .handedOver
         }
         guard state.mayHaveContainer, self.node == node, self.incarnation == incarnation else { return .released }
-        return migration?.number == number ? .undecided : .isOurs
+        return migrations.current?.number == number ? .undecided : .isOurs
     }
 }

@@ -102,8 +102,8 @@ extension JobTable {
         let destinationDevices = try allocateGPUs(nil, to: records[order.job], on: order.to, in: cluster)
         return try change(order.job, at: order.time, in: cluster) { (change) throws(Refusal) in
             try change.beginMigration(order)
-            change.record.migration?.sourceGPUs = sourceDevices
-            change.record.migration?.destinationGPUs = destinationDevices
+            change.record.migrations.current?.sourceGPUs = sourceDevices
+            change.record.migrations.current?.destinationGPUs = destinationDevices
         }
     }
 }

@@ -69,11 +69,13 @@ extension JobChange {
             record.flow?.instance?.restarts += 1
             record.flow?.instance?.lastFailure = why
         }
-        record.crashLoopCount =
-            (ran ?? .zero) >= Self.backoffResetTime || exit == .shutdown ? 1 : record.crashLoopCount + 1
-        let delay = Backoff(first: .seconds(1), maximum: Self.maximumBackoff).delay(attempt: record.crashLoopCount - 1)
+        record.attempts.crashLoopCount =
+            (ran ?? .zero) >= Self.backoffResetTime || exit == .shutdown ? 1 : record.attempts.crashLoopCount + 1
+        let delay = Backoff(first: .seconds(1), maximum: Self.maximumBackoff).delay(
+            attempt: record.attempts.crashLoopCount - 1
+        )
         let notBefore = delay > .zero ? time + delay : nil
-        record.resumption = nil
+        record.checkpoints.resumption = nil
         let restores = record.specification.checkpoint.recovery == .restore
         if restores, ExitDiagnosis.isLoss(exit), !instance.isNotAlive, let entry = newestRestorable(before: nil) {
             return requeueToRestore(from: entry, because: why, notBefore: notBefore, ranSince: ran.map { time - $0 })
@@ -81,7 +83,7 @@ extension JobChange {
         // Delete the checkpoints, because they hold the memory of the process that is being replaced.
         if restores { retireAllCheckpoints() }
         let event = JobEvent.instanceRestarts(in: delay, because: why)
-        guard delay == .zero, !exit.isInterruption, isNodeUsable, record.lock == nil else {
+        guard delay == .zero, !exit.isInterruption, isNodeUsable, record.blockers.lock == nil else {
             return requeueCold(event, notBefore: notBefore)
         }
         emit(event)
@@ -94,9 +96,9 @@ extension JobChange {
             warnOfDiscardedMemory(because: why)
             if record.instance?.retirement?.purpose == .stop { return finish(.instanceStopped) }
         }
-        record.resumption = nil
-        record.restoreRetry = nil
-        record.failedRestores = []
+        record.checkpoints.resumption = nil
+        record.checkpoints.restoreRetry = nil
+        record.checkpoints.failedRestores = []
         retireAllCheckpoints()
         requeueCold(.startsCold(because: why))
     }
@@ -128,7 +130,7 @@ extension JobChange {
         guard purpose == .stop || !instance.isStopping && !record.isAsleep else {
             throw Refusal(.stale, "Job \(record.id) is being stopped, or has stopped.")
         }
-        record.flow?.instance?.cancelsSleep = nil
+        record.flow?.instance?.cancelsSleep = false
         record.flow?.instance?.retirement = purpose.map {
             .init(purpose: $0, since: instance.retirement?.since ?? time)
         }
@@ -155,11 +157,15 @@ extension JobChange {
         guard !instance.isStopping else { return }
         // An instance with several containers has no checkpoints, so it ends and its successor starts cold.
         // A removed workspace takes its memory and its files into the trash.
-        let isSaved = record.flow?.removal != nil && record.lock == nil && !record.isPaused && record.fullVolume == nil
+        let isSaved =
+            record.flow?.removal != nil && record.blockers.lock == nil && !record.isPaused
+            && record.blockers.fullVolume == nil
         let sleeps =
             (retirement.purpose == .sleep || isSaved) && hasRunningContainer && !instance.isNotAlive
             && !record.specification.hasExtraContainers
-        guard !sleeps || record.migration == nil else { throw Refusal(.stale, "Job \(record.id) is migrating.") }
+        guard !sleeps || record.migrations.current == nil else {
+            throw Refusal(.stale, "Job \(record.id) is migrating.")
+        }
         record.flow?.instance?.isStopping = true
         if sleeps { record.request = .checkpoint(stops: true, requested: time) } else { signalInstance() }
     }
@@ -167,7 +173,7 @@ extension JobChange {
     private mutating func signalInstance() {
         guard record.request?.isCancel != true else { return }
         record.request = .cancel(grace: record.specification.stopGrace, requested: time, by: record.submitter)
-        let open = record.openCheckpoint.take()
+        let open = record.checkpoints.open.take()
         enter(.stopping, "Is being stopped: it was retired, and its requests have finished.")
         if let exit = open?.exit { handleContainerEnd(exit) }
     }
@@ -176,7 +182,8 @@ extension JobChange {
     mutating func suspendInstance(with entry: CatalogEntry) {
         let wakesAgain = has(.wakeToStop) && record.isReplaceable && record.specification.hasWritableStorage
         guard record.instance?.retirement?.purpose == .sleep || wakesAgain else { return finish(.instanceStopped) }
-        for index in record.catalog.indices where record.catalog[index].generation != entry.generation { retire(index) }
+        for index in record.checkpoints.catalog.indices
+        where record.checkpoints.catalog[index].generation != entry.generation { retire(index) }
         record.flow?.instance?.isStopping = false
         enter(.suspended, .asleep(with: entry))
     }
@@ -200,7 +207,7 @@ extension JobChange {
         guard let entry = newestRestorable(before: nil) else {
             return startCold(because: "Its checkpoint is not available.")
         }
-        record.resumption = Resumption(generation: entry.generation, origin: .newest)
+        record.checkpoints.resumption = Resumption(generation: entry.generation, origin: .newest)
         requeue(.woken(from: entry.generation))
     }
 
@@ -252,7 +259,7 @@ extension JobChange {
     /// Lets an instance serve again whose checkpoint for a sleep has been aborted, or had not begun.
     private mutating func finishCancellingSleep() {
         if case .checkpoint(true, _, _, _) = record.request { record.request = nil }
-        record.flow?.instance?.cancelsSleep = nil
+        record.flow?.instance?.cancelsSleep = false
         record.flow?.instance?.isStopping = false
         record.flow?.instance?.retirement = nil
         emit(.retired(to: nil))
@@ -267,6 +274,6 @@ extension JobChange {
         guard !hasRunningContainer else { return }
         record.flow?.instance?.readySince = nil
         record.flow?.instance?.isNotAlive = false
-        record.flow?.instance?.cancelsSleep = nil
+        record.flow?.instance?.cancelsSleep = false
     }
 }

@@ -124,7 +124,7 @@ extension JobChange {
         guard bounds != .everyNode || record.specification.instanceVolumes.isEmpty else {
             throw Refusal(.conflict, "A service with volumes for each instance needs a number of instances.")
         }
-        if bounds.allowsSeveral, let mount = record.specification.volumes.first(where: { $0.isExclusive == true }) {
+        if bounds.allowsSeveral, let mount = record.specification.volumes.first(where: { $0.isExclusive }) {
             throw Refusal(
                 .conflict,
                 "Volume '\(mount.name)' can have only one writer. If several instances can use the same files, apply "

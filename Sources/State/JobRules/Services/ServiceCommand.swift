@@ -93,7 +93,7 @@ package enum ServiceCommand: SubsystemCommand {
     package var requiredVersion: Int {
         switch self {
         case .applyService(let submission, _): max(10, submission.requiredVersion)
-        case .applyStack(let file) where file.entries.contains(where: { $0.afterStart != nil }): 12
+        case .applyStack(let file) where file.entries.contains(where: { !$0.afterStart.isEmpty }): 12
         case .applyStack(let file): file.submissions.reduce(11) { max($0, $1.requiredVersion) }
         case .changeStack: 11
         default: 10

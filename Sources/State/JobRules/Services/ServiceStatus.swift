@@ -10,8 +10,6 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
             case restarted
             case secretChanged(String)
             /// A commit of the branch that the service follows was built.
-            ///
-            /// Stored since state format 11.
             case delivered(commit: String)
         }
 
@@ -25,12 +23,8 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
         /// Why the update to this version failed; nil if it did not fail.
         package var failure: UpdateFailure?
         /// The indexes of the instances that have exited with code 0 under `restart: onFailure`; none is replaced.
-        ///
-        /// Stored since state format 11.
         package var completed: [Int]?
         /// The version that ran before this one, unless that has the preceding number.
-        ///
-        /// Stored since state format 11.
         package var replaced: Int?
     }
 
@@ -63,8 +57,6 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     /// The version that new instances get; the parent has its specification.
     package var target = 0
     /// The version that becomes the target when the service has its turn in the update of its stack.
-    ///
-    /// Stored since state format 11.
     package var pending: Int?
     /// The last version whose update has finished; nil until the first rollout finishes.
     package var stable: Int?
@@ -85,13 +77,9 @@ package struct ServiceStatus: Sendable, Codable, Equatable {
     /// Dependencies with `on: ready` wait for this.
     package var isReady = false
     /// The position of the service's stable address in the cluster network, which stays valid if the range changes.
-    ///
-    /// Stored since state format 11.
     package var addressIndex: Int?
     /// True if an instance may not start without volumes for its image's `VOLUME`.
-    ///
-    /// Stored since state format 12.
-    package var needsImageVolumes: Bool?
+    @OmitEmpty package var needsImageVolumes = false
 
     /// The indexes of the target version's instances that have completed.
     package var completed: [Int] { versions.last { $0.number == target }?.completed ?? [] }
@@ -143,7 +131,7 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     package var version: Int
     /// The number, from 0, that selects its own volumes; nil if the service has none for each instance.
     ///
-    /// No two live instances share one. Stored since state format 11.
+    /// No two live instances share one.
     package var ordinal: Int?
     /// When the readiness check began to pass.
     ///
@@ -163,13 +151,9 @@ package struct InstanceStatus: Sendable, Codable, Equatable {
     /// When a workspace last failed to take its sleep checkpoint, and therefore kept running.
     package var sleepFailed: Timestamp?
     /// True if a request has arrived during the checkpoint for a sleep, which the node then aborts.
-    ///
-    /// Stored since state format 11.
-    package var cancelsSleep: Bool?
+    @OmitEmpty package var cancelsSleep = false
     /// True if it has ended because its program exited with code 0 under `restart: onFailure`.
-    ///
-    /// Stored since state format 11.
-    package var hasCompleted: Bool?
+    @OmitEmpty package var hasCompleted = false
 
     /// Whether it has ever been ready.
     package var wasReady: Bool { firstReady != nil }
@@ -220,12 +204,12 @@ extension JobRecord {
         return true
     }
     /// Whether it is an instance that should get requests.
-    package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil && lock == nil }
+    package var isServing: Bool { instance?.readySince != nil && instance?.retirement == nil && blockers.lock == nil }
     /// Whether it is an instance that waits with a checkpoint for the next request.
     package var isAsleep: Bool { instance != nil && state == .suspended }
     /// Whether this sleeping or waking instance must run again before it stops, because it may have unwritten data.
     package var needsWakeToStop: Bool {
         isReplaceable && specification.hasWritableStorage && datasets?.denial == nil
-            && (isAsleep || resumption?.origin == .newest)
+            && (isAsleep || checkpoints.resumption?.origin == .newest)
     }
 }

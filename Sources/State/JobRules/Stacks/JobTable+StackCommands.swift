@@ -243,7 +243,7 @@ extension JobTable {
                 }
                 try change.requestCancel(grace: nil, by: user)
             }
-            change.record.flow?.isRetained = nil
+            change.record.flow?.isRetained = false
             store(change, into: &acceptance)
         }
     }

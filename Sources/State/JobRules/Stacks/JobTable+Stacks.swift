@@ -32,7 +32,7 @@ extension JobTable {
         }
         return status.parts.filter { other in
             guard part.after.contains(other.name) else { return false }
-            if part.afterStart?.contains(other.name) == true { return !hasStarted(other) }
+            if part.afterStart.contains(other.name) { return !hasStarted(other) }
             return other.phase != .done || records[other.job]?.service?.isReady == false
         }
     }
@@ -87,7 +87,7 @@ extension JobTable {
                 // Services that were removed one by one are restored one by one.
                 if trashedServices(ofStack: record).isEmpty { change.record.flow?.removal = nil }
                 for part in members where part.isStep {
-                    update(part.job, at: time, in: cluster, into: &acceptance) { $0.record.flow?.isRetained = nil }
+                    update(part.job, at: time, in: cluster, into: &acceptance) { $0.record.flow?.isRetained = false }
                 }
                 change.finish(.serviceRemoved(by: user))
             }
@@ -213,11 +213,11 @@ extension JobChange {
     /// Lets a step or a new service start.
     fileprivate mutating func openStackGate() {
         guard record.isThrottled else { return }
-        record.flow?.isThrottled = nil
+        record.flow?.isThrottled = false
         record.flow?.service?.update?.began = time
         record.flow?.service?.update?.progressed = time
         // A hold, a lock or a dependency outside the stack has a message of its own.
-        guard record.hold == nil else { return }
+        guard record.blockers.hold == nil else { return }
         if record.hasUnmetDependencies { return evaluateDependencies() }
         enter(.queued, record.lockMessage ?? "Waits for its first start.")
     }

@@ -18,7 +18,7 @@ package struct StackApplication: Sendable, Codable, Equatable {
         /// The short names of earlier entries that it depends on.
         package var after: [String]
         /// Those of ``after`` that only need to have started.
-        package var afterStart: [String]?
+        @OmitEmpty package var afterStart: [String] = []
         package var content: Content
 
         package init(name: String, after: [String], content: Content) {

@@ -22,7 +22,7 @@ package struct StackStatus: Sendable, Codable, Equatable {
         /// The short names of the parts that it depends on.
         package var after: [String]
         /// Those of ``after`` that only need to have started.
-        package var afterStart: [String]?
+        @OmitEmpty package var afterStart: [String] = []
         package var phase = Phase.waiting
         /// The reason for the phase `failed`.
         package var failure: String?

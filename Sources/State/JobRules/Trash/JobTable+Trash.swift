@@ -3,8 +3,6 @@ package import StateCore
 
 /// Marks the records of a removed service, stack, workspace or function, which stay in the state while it is in the
 /// trash.
-///
-/// Stored since state format 12.
 package struct Removal: Sendable, Codable, Equatable {
     package var by: UserID
     /// The stack that was removed as a whole, and comes back as a whole.
@@ -12,7 +10,7 @@ package struct Removal: Sendable, Codable, Equatable {
     /// The branch that it followed.
     var delivery: DeliveryStatus?
     /// True if the record only holds a function's definition that a newer one has replaced.
-    package var isReplaced: Bool?
+    @OmitEmpty package var isReplaced = false
 }
 
 extension JobRecord {
@@ -48,7 +46,7 @@ extension JobChange {
     fileprivate mutating func leaveTrash(as state: JobState, _ event: JobEvent) {
         record.flow?.removal = nil
         record.ended = nil
-        record.readmitted = time
+        record.blockers.readmitted = time
         enter(state, event)
     }
 }
@@ -123,11 +121,13 @@ extension JobTable {
         into acceptance: inout Acceptance
     ) {
         guard let record = records[id],
-            let index = record.catalog.firstIndex(where: { $0.generation == generation && $0.state == .trashed })
+            let index = record.checkpoints.catalog.firstIndex(where: {
+                $0.generation == generation && $0.state == .trashed
+            })
         else { return }
         var change = JobChange(record, at: time, in: cluster)
         if keeps {
-            change.record.catalog[index].state = .complete
+            change.record.checkpoints.catalog[index].state = .complete
         } else {
             change.retire(index)
             change.emit(.checkpointExpired(because: "generation \(generation) was removed, and has left the trash"))
@@ -172,7 +172,7 @@ extension JobTable {
         old.stateSince = time
         old.ended = time
         old.message = "This is version \(function.function?.version ?? 1), which \(user) has replaced."
-        if case let unsent = old.pendingNotifications, !unsent.isEmpty { old.settledNotifications = unsent }
+        if case let unsent = old.pendingNotifications, !unsent.isEmpty { old.notifications.settled = unsent }
         records[id] = old
         acceptance.changed.append(id)
     }
@@ -228,11 +228,11 @@ extension JobTable {
             if child.role.isTemplate {
                 change.record.datasets = nil
                 change.leaveTrash(as: .queued, .restoredFromTrash(by: user))
-            } else if child.newestGoodCheckpoint != nil, !isAsleep {
+            } else if child.checkpoints.newestGood != nil, !isAsleep {
                 // A sleeping instance counts as a writer of its volumes.
                 try requireVolumes(of: child)
                 isAsleep = true
-                let address = change.record.formerAddress.take()
+                let address = change.record.checkpoints.formerAddress.take()
                 change.record.address = address.flatMap { usedAddresses.contains($0.address) ? nil : $0 }
                 change.record.datasets?.denial = nil
                 change.record.datasets?.isRecorded = false
@@ -269,7 +269,7 @@ extension JobTable {
             return
         }
         service.record.flow?.service?.pending = nil
-        service.record.flow?.isThrottled = nil
+        service.record.flow?.isThrottled = false
         guard let stack = stack(of: service.record), let status = stack.stack, stack.request == nil,
             status.update == nil,
             status.parts.count < StackMember.countLimit,

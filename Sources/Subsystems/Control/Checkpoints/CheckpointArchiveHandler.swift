@@ -181,7 +181,7 @@ struct CheckpointArchiveHandler: Sendable {
             }
             try await requireUsedVolumes(of: existing, owner: target.submitter)
             job = target.id
-            generation = target.lastGeneration.next
+            generation = target.checkpoints.lastGeneration.next
             incarnation = max(incarnation, target.incarnation)
         } else {
             try await requireUsedVolumes(of: specification, owner: call.user)

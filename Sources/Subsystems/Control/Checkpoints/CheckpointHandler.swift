@@ -96,7 +96,7 @@ struct CheckpointHandler: Sendable {
         reply.indexSha256 = job.role.ownsCheckpointFiles ? entry.seal?.digest ?? "" : ""
         reply.damage = entry.damage ?? ""
         reply.purpose = Self.retentionMessage(of: entry, of: job, nodeCount: state.nodes.count)
-        reply.otherGenerations = job.goodCheckpoints.map(\.generation.rawValue).filter {
+        reply.otherGenerations = job.checkpoints.good.map(\.generation.rawValue).filter {
             $0 != entry.generation.rawValue
         }
         return reply
@@ -112,9 +112,11 @@ struct CheckpointHandler: Sendable {
             )
         } else if let end = job.checkpointKeptUntil {
             sentences.append("Kept until \(end.secondsText); `\(job.continueCommand)` continues '\(name)'.")
-        } else if job.resumption?.generation == entry.generation, job.state == .queued || job.state == .restoring {
+        } else if job.checkpoints.resumption?.generation == entry.generation,
+            job.state == .queued || job.state == .restoring
+        {
             sentences.append("'\(name)' resumes from it\(job.state == .queued ? " when capacity is free" : " now").")
-        } else if job.newestGoodCheckpoint?.generation == entry.generation {
+        } else if job.checkpoints.newestGood?.generation == entry.generation {
             sentences.append("The newest good one: '\(name)' resumes from it when its container or its node is lost.")
         } else {
             sentences.append("An earlier one of \(job.specification.checkpoint.generations) that '\(name)' keeps.")
@@ -140,14 +142,14 @@ struct CheckpointHandler: Sendable {
     static func entry(_ number: UInt32, of job: JobRecord) throws -> CatalogEntry {
         let name = job.specification.name
         guard number != 0 else {
-            if let entry = job.newestGoodCheckpoint { return entry }
+            if let entry = job.checkpoints.newestGood { return entry }
             throw RPCFailure(
                 .notFound,
                 "'\(name)' has no good checkpoint; take one with `godwit job checkpoint \(name)` while it runs"
             )
         }
         if let entry = job.checkpoint(CheckpointGeneration(rawValue: number)), entry.isPresent { return entry }
-        let generations = job.catalog.filter(\.isPresent).map { "\($0.generation)" }
+        let generations = job.checkpoints.catalog.filter(\.isPresent).map { "\($0.generation)" }
         throw RPCFailure(
             .notFound,
             "'\(name)' has no checkpoint \(number)"

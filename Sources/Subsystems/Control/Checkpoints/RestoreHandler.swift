@@ -27,7 +27,7 @@ struct RestoreHandler: Sendable {
                 "no checkpoint was taken of '\(name)': its node \(holder) does not answer"
             )
         }
-        let previousGeneration = record.lastGeneration
+        let previousGeneration = record.checkpoints.lastGeneration
         let lastDecision = await replica.state.lastDecision
         _ = try await replica.commit(
             .checkpoint(.requestCheckpoint(job: record.id, stops: request.stop, by: call.user, time: now()))
@@ -35,7 +35,7 @@ struct RestoreHandler: Sendable {
         let after = try await lookup.wait(for: record.id) { current in
             guard current.state.mayHaveContainer || current.state == .suspended else { return true }
             if case .checkpoint = current.request { return false }
-            return current.openCheckpoint == nil
+            return current.checkpoints.open == nil
         }
         let listed = await replica.state.listedCheckpoints(of: after)
         guard let entry = listed.last(where: { $0.generation > previousGeneration && $0.state == .complete }) else {
@@ -86,7 +86,7 @@ struct RestoreHandler: Sendable {
         case .completed, .failed, .cancelled, .suspended: true
         case .running: job.incarnation >= next
         case .queued:
-            job.restoreRetry != nil && job.incarnation >= next || job.waitReason?.code == .noCompatibleNode
+            job.checkpoints.restoreRetry != nil && job.incarnation >= next || job.waitReason?.code == .noCompatibleNode
                 || job.waitReason?.names["obstacles"]?.split(separator: ",").contains("mount") == true
         case .starting, .restoring, .checkpointing, .migrating, .stopping: false
         }

@@ -69,7 +69,7 @@ package struct AgentProblems: Sendable {
         for record in active + state.jobs(in: .waitingDeadline).prefix(JobSummaries.unpagedLimit) {
             let name = record.specification.name
             // Report a blocked restore only after several attempts, because the first retries often succeed.
-            if let retryState = record.restoreRetry, retryState.tries > 2 {
+            if let retryState = record.checkpoints.restoreRetry, retryState.tries > 2 {
                 let names = ["jobName": name, "detail": retryState.reason]
                 problems.append(Problem(Reason(.restoreStuck, job: record.id, names: names)))
             }

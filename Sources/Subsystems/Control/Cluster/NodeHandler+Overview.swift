@@ -32,7 +32,7 @@ extension NodeHandler {
                     earliestDeadlines.add(JobSortKey(time: deadline, id: job.id))
                 }
                 guard job.state.mayHaveContainer, job.role.runsOnNode else { return true }
-                reply.vcpus.allocated += job.allocation.rawValue
+                reply.vcpus.allocated += job.resources.allocation.rawValue
                 reply.memoryBytes.allocated += Double(job.memoryLimit?.rawValue ?? 0)
                 reply.gpus.allocated += job.demand.gpus
                 return true

@@ -8,19 +8,8 @@ import Placement
 import Raft
 import Replication
 
-extension [Problem] {
-    /// The problems in order of falling severity.
-    var worstFirst: [Problem] {
-        map { (rank: Health(of: [$0]).nagiosExitCode, problem: $0) }.sorted { $0.rank > $1.rank }.map(\.problem)
-    }
-}
-
 // Collects the problems and warnings of the whole cluster.
 extension StatusHandler {
-    private static let problemLimit = 50
-    /// The most nodes that one problem names as its reporters.
-    private static let reporterLimit = 128
-
     /// Combines this agent's problems with those of the surveyed agents: each once, critical ones first.
     static func merge(_ localProblems: [Problem], _ survey: Survey) -> [Problem] {
         let expiredNodes = Set(survey.expiredNodes)
@@ -29,42 +18,16 @@ extension StatusHandler {
             !expiredNodes.isEmpty && problem.reason.names["cause"] == Reason.Code.certificateExpired.rawValue
         }
         let localProblems = localProblems.filter { !followsFromExpiry($0) }
-        var peerProblems: [Problem] = []
-        var positions: [String: Int] = [:]
-        var omittedCount = 0.0
-        let localMessages = Set(localProblems.map(\.message))
+        var list = ProblemList(own: localProblems)
         let answered = survey.answers.compactMapValues { $0.status?.reportedProblems }
         for (node, problems) in answered.merging(survey.reported, uniquingKeysWith: +).sorted(by: { $0.key < $1.key }) {
-            for var problem in problems where !followsFromExpiry(problem) {
-                let code = problem.reason.code
-                if code == .moreProblems, let count = problem.reason.numbers["problems"], count > 0 {
-                    omittedCount += min(count, Double(Int32.max))
-                    continue
-                }
-                if expiredNodes.contains(node), [.ownCertificateExpiring, .peerRefused].contains(code) { continue }
-                // The leader passes on the problems that workers have reported to it.
-                let sources = problem.reportedBy.isEmpty ? [node] : problem.reportedBy
-                let isAboutReporter = sources.contains { $0 == problem.reason.node }
-                if !isAboutReporter, localMessages.contains(problem.message) { continue }
-                // A job's problem is the same whoever reports it.
-                let reporters = problem.reason.job != nil || code == .jobProblem ? [] : sources
-                if let index = positions[problem.message] {
-                    let known = peerProblems[index].reportedBy
-                    let added = reporters.filter { !known.contains($0) }
-                    let space = max(0, reporterLimit - known.count)
-                    peerProblems[index].reportedBy += added.prefix(space)
-                    omittedCount += Double(max(0, added.count - space))
-                } else {
-                    problem.reportedBy = reporters
-                    positions[problem.message] = peerProblems.count
-                    peerProblems.append(problem)
-                }
+            let consequences: [Reason.Code] =
+                expiredNodes.contains(node) ? [.ownCertificateExpiring, .peerRefused] : []
+            for problem in problems where !followsFromExpiry(problem) && !consequences.contains(problem.reason.code) {
+                list.add(problem, from: node)
             }
         }
-        let sorted = (localProblems + peerProblems).worstFirst
-        omittedCount += Double(max(0, sorted.count - problemLimit))
-        guard omittedCount > 0 else { return sorted }
-        return sorted.prefix(problemLimit) + [Problem(Reason(.moreProblems, numbers: ["problems": omittedCount]))]
+        return list.problems
     }
 
     /// Reports a problem if the cluster is short of voters because nodes named as voters are unavailable.
@@ -109,7 +72,7 @@ extension StatusHandler {
         guard !full.isEmpty else { return [] }
         let viewer = state.visibility(for: .present)
         let lines = state.jobs(mounting: full).compactMap { job -> String? in
-            guard let message = job.fullVolume?.message, viewer.includes(job) else { return nil }
+            guard let message = job.blockers.fullVolume?.message, viewer.includes(job) else { return nil }
             return "Job '\(job.specification.name)': \(message)"
         }
         guard lines.count > 5 else { return lines }
@@ -123,11 +86,13 @@ extension StatusHandler {
         let nodes = NodeView.all(of: state, suspects: [], now: now())
         return drainingNodes.flatMap { record in
             state.jobsLeft(on: record.node).compactMap { job -> Problem? in
-                guard job.state == .running, job.migration == nil, job.request?.isEviction != true else { return nil }
+                guard job.state == .running, job.migrations.current == nil, job.request?.isEviction != true else {
+                    return nil
+                }
                 // A service replaces an instance that cannot migrate, and reports a failed replacement itself.
                 guard !job.role.isReplacedByParent else { return nil }
                 let choice = MigrationPlan().choose(job, among: nodes, now: now())
-                let failure = job.failedMigrations.flatMap { $0.backoffEnd > now() ? $0.reason : nil }
+                let failure = job.migrations.failed.flatMap { $0.backoffEnd > now() ? $0.reason : nil }
                 guard let detail = choice.destination == nil ? choice.reason : failure else { return nil }
                 return Problem(
                     Reason(

@@ -30,7 +30,7 @@ extension NodeRecord {
         wire.version = version
         wire.labels = cluster.shares.labels(of: node).wire
         wire.capacityVcpus = vcpus.rawValue
-        wire.allocatedVcpus = jobs.reduce(0) { $0 + $1.allocation.rawValue }
+        wire.allocatedVcpus = jobs.reduce(0) { $0 + $1.resources.allocation.rawValue }
         wire.memoryBytes = UInt64(max(0, memory.rawValue))
         wire.count(running: jobs)
         wire.takesJobs = takesJobs

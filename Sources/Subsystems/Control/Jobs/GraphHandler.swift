@@ -76,7 +76,7 @@ struct GraphHandler: Sendable {
             return reply.jobs.count - 1
         }
         for job in jobs {
-            let after = (job.after ?? []).map {
+            let after = job.after.map {
                 WireGraphEdge(from: position(splitIndex($0.job)?.parent ?? $0.job), $0.job, $0.on)
             }
             let jobPosition = position(job.name)

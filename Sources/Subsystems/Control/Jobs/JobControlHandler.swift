@@ -212,7 +212,7 @@ struct JobControlHandler: Sendable {
         var watchedIDs = jobs.sorted()
         while true {
             let pendingJobs = await watchedIDs.compactMap(replica.state.job).filter {
-                $0.state.mayHaveContainer && $0.isPaused != ($0.frozen != nil)
+                $0.state.mayHaveContainer && $0.isPaused != ($0.blockers.frozen != nil)
             }
             if pendingJobs.isEmpty || ContinuousClock.now >= end {
                 return pendingJobs.prefix(Self.listedLimit).map(\.specification.name)

@@ -43,7 +43,7 @@ struct JobDetailHandler: Sendable {
             $0.wire(jobName: record.specification.name)
         }
         reply.failedTasks = record.wireFailedTasks
-        reply.steps = (record.stepRuns ?? []).map { run in
+        reply.steps = record.progress.stepRuns.map { run in
             var step = WireJobStepRun()
             step.firstIncarnation = run.incarnation.rawValue
             step.beganUnixSeconds = (run.began - Timestamp.epoch).inSeconds
@@ -65,7 +65,7 @@ struct JobDetailHandler: Sendable {
                 reply.admission.reason = "It ended without a guarantee for its deadline."
             }
         }
-        if let migration = record.migration { reply.migration = migration.wire }
+        if let migration = record.migrations.current { reply.migration = migration.wire }
         reply.memoryLimitBytes = UInt64(max(0, record.memoryLimit?.rawValue ?? 0))
         reply.memoryPeakBytes = UInt64(max(0, status?.memoryPeak.rawValue ?? 0))
         if let used = record.wireEfficiency {
@@ -90,7 +90,7 @@ struct JobDetailHandler: Sendable {
             return member
         }
         if reply.hasUsed {
-            let peaks = all.dropFirst().compactMap { $0.peakUsage?.memory }
+            let peaks = all.dropFirst().compactMap { $0.resources.peakUsage?.memory }
             reply.memoryPeakBytes = UInt64(clamping: peaks.reduce(ByteCount.zero, +).rawValue)
         }
         reply.memoryLimitBytes = min(reply.memoryLimitBytes, 1 << 52) * UInt64(gang.specification.memberCount)

@@ -99,7 +99,7 @@ struct JobRowsHandler: Sendable {
         guard let tasks = array.tasks, let indices = array.specification.array?.indices else { return }
         let children = Array(listing.state.jobs(in: .children(of: array.id)))
         let separateTasks = children.filter {
-            !$0.awaitsFirstPlacement || $0.hold != array.hold
+            !$0.awaitsFirstPlacement || $0.blockers.hold != array.blockers.hold
                 || $0.specification.scheduling != array.specification.scheduling
         }
         try await send(separateTasks, listing)
@@ -178,7 +178,7 @@ extension JobRecord {
         row.nodes = (flow?.memberNodes ?? node.map { [$0] } ?? []).map(\.rawValue)
         row.workingDirectory = specification.workingDirectory ?? ""
         if let lastExit { row.exit = lastExit.reason(on: nil).wire }
-        row.dependencies = zip(flow?.awaited ?? [], specification.after ?? []).filter { !$0.0.isMet }.map {
+        row.dependencies = zip(flow?.awaited ?? [], specification.after).filter { !$0.0.isMet }.map {
             awaited,
             dependency in
             .with {
@@ -190,8 +190,8 @@ extension JobRecord {
         row.notBeforeUnixSeconds = specification.notBefore?.seconds ?? 0
         row.notAfterUnixSeconds = specification.notAfter?.seconds ?? 0
         if let used = wireEfficiency { row.used = used }
-        row.isResuming = resumption != nil
-        row.isHeldByAdministrator = hold?.isAdministrator == true
+        row.isResuming = checkpoints.resumption != nil
+        row.isHeldByAdministrator = blockers.hold?.isAdministrator == true
         if case .checkpoint = request { row.isResuming = true }
         row.restartsWhenLost = specification.checkpoint.recovery != .fail
         return row

@@ -30,7 +30,7 @@ struct MigrateHandler: Sendable {
         reply.to = order.to.rawValue
         reply.message = order.reason
         guard !request.noWait else { return reply }
-        _ = try await lookup.wait(for: record.id) { $0.migration?.number != order.number }
+        _ = try await lookup.wait(for: record.id) { $0.migrations.current?.number != order.number }
         let history = try await replica.decisions(of: record.id, after: order.lastDecision, limit: 100)
         let decisions = history.map(\.decision)
         let migrationEntries = decisions.filter { $0.kind == .migrated }
@@ -93,7 +93,7 @@ struct MigrateHandler: Sendable {
             } catch let refusal as Refusal {
                 checkpointCount += 1
                 guard checkpointCount <= Self.retryLimit, let currentRecord = await replica.state.job(job),
-                    currentRecord.lastGeneration > record.lastGeneration
+                    currentRecord.checkpoints.lastGeneration > record.checkpoints.lastGeneration
                 else { throw refusal }
             }
         }
@@ -138,7 +138,7 @@ struct MigrateHandler: Sendable {
         }
         let reason = to.rawValue == requestedNode ? "Asked for by \(user)." : "Asked for by \(user). \(choice.reason)"
         let order = MigrationOrder(job: record.id, to: to, by: user, reason: reason, time: now())
-        let number = (record.lastMigration ?? 0) + 1
+        let number = (record.migrations.lastNumber ?? 0) + 1
         return (
             .migration(.beginMigration(order)),
             StartedMigration(

@@ -58,7 +58,8 @@ struct ResizeHandler: Sendable {
             )
         }
         var reply = WireJobResizeReply()
-        reply.allocationVcpus = result.hasAllocationVcpus ? result.allocationVcpus : updatedRecord.allocation.rawValue
+        reply.allocationVcpus =
+            result.hasAllocationVcpus ? result.allocationVcpus : updatedRecord.resources.allocation.rawValue
         reply.seconds = result.seconds
         reply.message = acceptance.decisions.map(\.decision.sentence).joined(separator: " ")
         reply.change = acceptance.decisions.compactMap { $0.decision.reason?.names["change"] }.joined(separator: " ")
@@ -106,14 +107,15 @@ struct ResizeHandler: Sendable {
         guard let wanted = resize.memory == .zero ? declaredLimit : resize.memory else { return }
         if let limit = record.memoryLimit, wanted >= limit { return }
         let name = record.specification.name
-        guard record.migration == nil else {
+        guard record.migrations.current == nil else {
             throw RPCFailure(
                 .conflict,
                 "'\(name)' is migrating to another node; lower its memory limit when it is there"
             )
         }
-        let willResume = record.state == .suspended || record.resumption != nil
-        let entry = record.resumption.map { record.checkpoint($0.generation) } ?? record.newestGoodCheckpoint
+        let willResume = record.state == .suspended || record.checkpoints.resumption != nil
+        let entry =
+            record.checkpoints.resumption.map { record.checkpoint($0.generation) } ?? record.checkpoints.newestGood
         guard willResume, let entry, wanted < entry.raw else { return }
         throw RPCFailure(
             .conflict,
@@ -150,14 +152,15 @@ struct ResizeHandler: Sendable {
         }
         let name = record.specification.name
         let otherJobs = state.activeJobs.filter { $0.id != record.id && $0.state.mayHaveContainer && $0.node == holder }
-        let pinned = record.pinnedAllocation ?? .zero
+        let pinned = record.resources.pinnedAllocation ?? .zero
         if holder != nil, case .pin(let wanted) = resize.allocation, wanted > pinned, wanted <= vcpus.limit {
             let fixedAllocations = otherJobs.compactMap {
-                $0.specification.type.requiresAllCPUs ? $0.fixedAllocation : $0.pinnedAllocation
+                $0.specification.type.requiresAllCPUs ? $0.fixedAllocation : $0.resources.pinnedAllocation
             }
             let reservedVCPUs = fixedAllocations.reduce(VCPUCount.zero, +)
             let viewer = state.visibility(for: .present)
-            let holder = otherJobs.first { $0.pinnedAllocation != nil && viewer.includes($0) }?.specification.name
+            let holder = otherJobs.first { $0.resources.pinnedAllocation != nil && viewer.includes($0) }?.specification
+                .name
             guard reservedVCPUs == .zero || wanted + reservedVCPUs <= vcpus.limit else {
                 throw RPCFailure(
                     .conflict,

@@ -28,12 +28,12 @@ extension JobRecord {
         // The job may run for longer than declared, so show at most 99 % until it ends.
         if state != .completed { summary.progress = min(0.99, 1 - remainingTime / totalTime) }
         // Only reported progress can show that such a job is ahead.
-        if reportedProgress == nil, summary.condition == "overprogress" { summary.condition = "ontime" }
+        if progress.reported == nil, summary.condition == "overprogress" { summary.condition = "ontime" }
         // For a single-node job, keep the end time that its node has already predicted.
         guard state.mayHaveContainer, summary.predictedEndUnixSeconds == 0 || summary.condition.isEmpty else { return }
         var estimator = WorkEstimator()
         estimator.used.runTime = runTime(at: now)
-        if let reportedProgress { estimator.setProgress(reportedProgress) }
+        if let reportedProgress = progress.reported { estimator.setProgress(reportedProgress) }
         let measuredTime = estimator.estimate?.runTime.map { $0.expected - estimator.used.runTime }
         let end = now + (measuredTime ?? remainingTime)
         summary.predictedEndUnixSeconds = end.seconds
@@ -50,7 +50,7 @@ extension JobRuntimeStatus {
         var total = WireJobSummary()
         for member in members {
             let status = member.state.mayHaveContainer ? statuses[member.id] : nil
-            total.consumedCpuSeconds += (status?.consumedCPUTime ?? member.ledger.total).inSeconds
+            total.consumedCpuSeconds += (status?.consumedCPUTime ?? member.progress.ledger.total).inSeconds
             total.allocationVcpus += member.state.mayHaveContainer ? member.fixedAllocation?.rawValue ?? 0 : 0
             total.gpuUse += status?.gpus ?? []
             total.usageVcpus += status?.usage.rawValue ?? 0

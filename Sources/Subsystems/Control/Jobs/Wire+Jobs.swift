@@ -23,23 +23,23 @@ extension JobRecord {
         summary.message = message
         if specification.isMirrored { summary.stateReason = Reason(.mirrored).wire }
         if let stateReason { summary.stateReason = stateReason.wire }
-        summary.outputWarning = outputWarning ?? ""
+        summary.outputWarning = result.outputWarning ?? ""
         summary.warnings = warnings
         summary.incarnation = incarnation.rawValue
         summary.user = submitter.rawValue
         addSchedulingOptions(to: &summary, at: now)
-        summary.retries = UInt32(retriesUsed)
-        summary.checkpointCount = UInt32(goodCheckpoints.count)
-        let consumed = status?.consumedCPUTime ?? ledger.total
+        summary.retries = UInt32(attempts.retriesUsed)
+        summary.checkpointCount = UInt32(checkpoints.good.count)
+        let consumed = status?.consumedCPUTime ?? progress.ledger.total
         summary.consumedCpuSeconds = consumed.inSeconds
         if specification.kind == .iterative {
-            summary.completedIterations = UInt32(completedIterations)
+            summary.completedIterations = UInt32(progress.completedIterations)
             summary.totalIterations = UInt32(totalIterations)
         }
         summary.progress = progress(consumed: consumed)
         if flow != nil { addFlow(to: &summary) }
         if !state.isFinal {
-            summary.allocationVcpus = (status?.allocation ?? allocation).rawValue
+            summary.allocationVcpus = (status?.allocation ?? resources.allocation).rawValue
             if state.mayHaveContainer, let status { summary.gpuUse = status.gpus }
             summary.usageVcpus = state.mayHaveContainer ? status?.usage.rawValue ?? 0 : 0
             summary.memoryBytes = state.mayHaveContainer ? UInt64(max(0, status?.memory.rawValue ?? 0)) : 0
@@ -57,7 +57,9 @@ extension JobRecord {
         }
         if specification.gang != nil { addGang(to: &summary, now: now) }
         addRunTime(to: &summary, now: now)
-        if let reportedProgress, state != .completed { summary.progress = reportedProgress.fraction }
+        if let reportedProgress = progress.reported, state != .completed {
+            summary.progress = reportedProgress.fraction
+        }
         addSharedDeadline(to: &summary, now: now)
         return summary
     }
@@ -68,7 +70,7 @@ extension JobRecord {
         if state == .completed { return 1 }
         switch specification.objective {
         case .cpuTime(let amount, _): return min(1, consumed.inSeconds / max(amount.inSeconds, 1e-9))
-        case .iterations(let count, _, _, _): return Double(completedIterations) / Double(max(count, 1))
+        case .iterations(let count, _, _, _): return Double(progress.completedIterations) / Double(max(count, 1))
         case .deadline:
             // The CPU time is only an estimate, so show at most 99% until the job ends. -1 means unknown.
             return specification.estimate.map { min(0.99, consumed / $0.cpuTime.expected) } ?? -1

@@ -90,7 +90,7 @@ struct ServiceAdmission {
         {
             // The missing dependency may be created by an earlier part of the same file.
             warnings.append(refusal.message)
-            submission.specification.after = nil
+            submission.specification.after = []
         }
         // Check feasibility without the network: if it was just enabled, nodes may not have addresses yet.
         var trial = submission
@@ -194,7 +194,7 @@ struct ServiceAdmission {
         old.after = new.after
         old.ifNever = new.ifNever
         old.allowedSites = new.allowedSites
-        if !old.imageVolumeFolders.isEmpty { old.instanceVolumes.removeAll { $0.isOfImage == true } }
+        if !old.imageVolumeFolders.isEmpty { old.instanceVolumes.removeAll { $0.isOfImage } }
         // A rollback does not change which branch the service follows.
         old.delivery = service?.record.delivery?.settings
         // Ignore `isExclusive`, or an unchanged file would restart a service admitted by an earlier release.

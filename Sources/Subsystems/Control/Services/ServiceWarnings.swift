@@ -60,7 +60,8 @@ extension ClusterState {
             problems.append("it has exited with code 0, so its port is closed until `godwit service restart \(name)`")
         }
         // The instances of a version usually have the same warnings.
-        let ofFiles = service.instances.last { $0.fileWarnings != nil && $0.instance?.retirement == nil }?.fileWarnings
+        let ofFiles = service.instances.last { !$0.result.fileWarnings.isEmpty && $0.instance?.retirement == nil }?
+            .result.fileWarnings
         return (problems.compactMap(\.self).map { $0 + "." } + (ofFiles ?? [])).map { "Service '\(name)': \($0)" }
     }
 

@@ -100,7 +100,7 @@ extension ServiceView {
 
     private var displayState: String {
         if isRemoving { return "removing" }
-        if record.lock != nil { return "paused" }
+        if record.blockers.lock != nil { return "paused" }
         if instances.isEmpty, !mayAddInstances { return "waiting" }
         if bounds == .range(minimum: 0, maximum: 0), readyCount == 0 { return "stopped" }
         switch status.update?.phase {
@@ -130,7 +130,7 @@ extension ServiceView {
     /// The most relevant status message; empty if the service is healthy.
     private var displayMessage: String {
         if let lockMessage = record.lockMessage, !isRemoving { return lockMessage }
-        if let full = instances.lazy.compactMap(\.fullVolume).first { return full.message }
+        if let full = instances.lazy.compactMap(\.blockers.fullVolume).first { return full.message }
         if displayState == "waiting" { return record.message }
         if status.update?.phase == .paused, let version = status.versions.first(where: { $0.number == status.target }) {
             let subject = status.stable == nil ? "Version" : "The update to version"

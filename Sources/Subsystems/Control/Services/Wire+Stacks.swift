@@ -54,7 +54,7 @@ extension StackView {
 
     private func displayState(_ members: [WireService]) -> String {
         if isRemoving { return "removing" }
-        if status.failure != nil || record.lock != nil { return "paused" }
+        if status.failure != nil || record.blockers.lock != nil { return "paused" }
         if members.contains(where: { $0.state == "canary" }) { return "canary" }
         if status.update != nil { return status.stable == nil ? "starting" : "updating" }
         if members.contains(where: { $0.state == "paused" }) { return "paused" }

@@ -15,7 +15,7 @@ extension ServiceView {
         if status.desired == 0 { return instances.allSatisfy(\.isAsleep) ? .asleep : .stopping }
         guard let job = instances.last else { return .starting }
         if job.isServing { return job.state == .migrating ? .restoring : .running }
-        return job.newestGoodCheckpoint != nil || job.instance?.isStopping == true ? .restoring : .starting
+        return job.checkpoints.newestGood != nil || job.instance?.isStopping == true ? .restoring : .starting
     }
 
     var wireWorkspace: WireWorkspace {
@@ -42,12 +42,12 @@ extension ServiceView {
         wire.message = message(about: job)
         if job.state.mayHaveContainer { wire.node = job.node?.rawValue ?? "" }
         if let instance = job.instance { wire.isFailing = !instance.wasReady && instance.restarts >= 3 }
-        if job.lock != nil { wire.isFailing = true }
+        if job.blockers.lock != nil { wire.isFailing = true }
         return wire
     }
 
     private func message(about job: JobRecord) -> String {
-        if let message = job.lockMessage ?? job.fullVolume?.message { return message }
+        if let message = job.lockMessage ?? job.blockers.fullVolume?.message { return message }
         let failure = job.instance?.lastFailure
         switch workspaceState {
         case .running where job.instance?.sleepFailed != nil:

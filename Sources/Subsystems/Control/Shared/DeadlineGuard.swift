@@ -36,7 +36,7 @@ struct DeadlineGuard: Sendable {
                 // A later deadline does not help a job whose start cannot be predicted.
                 let job = await replica.state.job(update.job)?.specification
                 let hasFixedCPUs = update.runTime != nil || job?.hasFixedCPUs == true && update.cpuTime == nil
-                let mayWait = hasFixedCPUs || job?.resources.licences != nil
+                let mayWait = hasFixedCPUs || job?.resources.licences.isEmpty == false
                 let hasPassed = verdict.deadline.map { $0 <= update.time } ?? false
                 let isLate = !mayWait || verdict.predictedEnd != nil || hasPassed
                 let remedy = isLate ? "Allow more time, or add" : "Add"

@@ -253,6 +253,6 @@ extension [JobRecord] {
 extension [JobRecord] {
     /// The vCPUs that these jobs hold together.
     func allocatedVCPUs(_ statuses: [JobID: JobRuntimeStatus]) -> Double {
-        reduce(0) { $0 + (statuses[$1.id]?.allocation ?? $1.allocation).rawValue }
+        reduce(0) { $0 + (statuses[$1.id]?.allocation ?? $1.resources.allocation).rawValue }
     }
 }

@@ -132,7 +132,7 @@ struct ShareHandler: Sendable {
         var reply = await shares()
         reply.warnings = await deadlineWarnings { $0.specification.scheduling.queue?.rawValue == request.queue.name }
         let lockedJobs = await replica.state.topLevelJobs {
-            $0.lock == .queueClosed && $0.specification.scheduling.queue?.rawValue == request.queue.name
+            $0.blockers.lock == .queueClosed && $0.specification.scheduling.queue?.rawValue == request.queue.name
         }
         reply.warnings += lockedJobs.prefix(10).map {
             "'\($0.specification.name)' of account '\($0.shareAccount)' starts nothing more in this queue."
@@ -247,7 +247,7 @@ struct ShareHandler: Sendable {
             )
         }
         for job in state.activeJobs + state.waitingDeadlineJobs
-        where job.hasAdmittedDeadline && !job.isGuaranteed && job.metDeadline == nil {
+        where job.hasAdmittedDeadline && !job.isGuaranteed && job.progress.metDeadline == nil {
             // A waiting job may need any node that its constraints allow.
             let places =
                 job.state != .queued || job.assignment != nil

@@ -129,7 +129,7 @@ extension WireSharesReply {
             let waitingCount = UInt32(job.tasks?.implicitCount ?? (job.state == .queued && job.role.isRunnable ? 1 : 0))
             waiting[job.shareAccount, default: 0] &+= waitingCount
             counts[job.specification.scheduling.queue, default: (0, 0)].waiting &+= waitingCount
-            for need in job.specification.resources.licences ?? [] where !job.holdsLicences {
+            for need in job.specification.resources.licences where !job.holdsLicences {
                 licenceWaiters[need.name, default: 0] &+= waitingCount
             }
             if job.state.mayHaveContainer { counts[job.specification.scheduling.queue]?.running += 1 }
@@ -236,14 +236,15 @@ extension JobRecord {
     /// `held` or `paused`; nil when it is neither.
     var holdOrPauseState: String? {
         if isPaused { return "paused" }
-        return hold != nil || (lock != nil && !state.mayHaveContainer && !state.isFinal) ? "held" : nil
+        return blockers.hold != nil || (blockers.lock != nil && !state.mayHaveContainer && !state.isFinal)
+            ? "held" : nil
     }
 
     /// Says who held or paused the job, and how to let it continue.
     var holdOrPauseMessage: String? {
         if let lockMessage, state != .stopping, holdOrPauseState != nil { return lockMessage }
-        if let fullVolume, state != .stopping { return fullVolume.message }
-        guard let halt = pause ?? hold, state != .stopping else { return nil }
+        if let fullVolume = blockers.fullVolume, state != .stopping { return fullVolume.message }
+        guard let halt = blockers.pause ?? blockers.hold, state != .stopping else { return nil }
 
         let name = specification.name.contains("[") ? "'\(specification.name)'" : specification.name
         if let node = halt.crashedNode {

@@ -27,7 +27,7 @@ struct AcceptHandler: Sendable {
         for job in jobs where job.state.isFinal {
             // A job that does not run again needs no admission.
             let continuation =
-                job.doubts?.end == .succeeded
+                job.result.doubts?.end == .succeeded
                 ? Continuation(job: job.id, by: call.user, time: restarts.now())
                 : try await ContinueHandler(restarts: restarts).continuation(of: job, WireJobContinueRequest(), call)
             commands.append(.doubt(.acceptDoubts(continuation)))

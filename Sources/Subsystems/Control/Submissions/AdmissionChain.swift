@@ -187,7 +187,7 @@ package struct AdmissionChain: Sendable {
                 }
                 // When an administrator restarts a user's job, it keeps its isolation setting.
                 if peer.right != .admin {
-                    job.container.isIsolated = state.access.isEnforced(.privacy) ? true : nil
+                    job.container.isIsolated = state.access.isEnforced(.privacy)
                 }
                 // A build gets SYS_ADMIN, which is safe only in the user namespace of an isolated job.
                 if job.build != nil { job.container.isIsolated = true }

@@ -90,7 +90,7 @@ struct ContinueHandler: Sendable {
         // The job keeps the data that it has, and only a part of its work is left.
         job.datasets = record.pinnedDatasets
         job.image = record.pinnedImage
-        job.after = nil
+        job.after = []
         job.objective = nil
         await restarts.dropEndedReservation(of: &job)
         let admitted = try await restarts.checks.admit(job, .restart(of: record.submitter, checksShares: true), call)

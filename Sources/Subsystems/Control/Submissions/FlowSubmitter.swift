@@ -98,7 +98,7 @@ struct FlowSubmitter: Sendable {
         var result = submission
         var awaited = [DependencyStatus]()
         var sentences = [String]()
-        for (position, dependency) in (job.after ?? []).enumerated() {
+        for (position, dependency) in job.after.enumerated() {
             let reference = before?[position].reference ?? dependency.job
             // The brackets of `etl.fetch[3]` hold the number of a run, not of a task.
             let (name, index): (String, Int?) =

@@ -19,8 +19,8 @@ extension JobSpecification {
         job.container.isIsolated = stored.container.isIsolated
         if job.hasOnlyLoopback, stored.network == Network() { job.network = stored.network }
         // A client names the dataset and the build job while the image is built, and the version afterwards.
-        if let name = stored.awaitedImage, name == imageDataset?.name, let given = stored.after?.dropLast(),
-            (after ?? []).dropLast(awaitedImage == nil ? 0 : 1) == given
+        if let name = stored.awaitedImage, name == imageDataset?.name,
+            after.dropLast(awaitedImage == nil ? 0 : 1) == stored.after.dropLast()
         {
             job.image = stored.image
             job.after = stored.after
@@ -32,5 +32,5 @@ extension JobSpecification {
     }
 
     /// The dataset of an image that the job's last dependency may be building.
-    var awaitedImage: DatasetID? { after != nil && imageDataset?.number == nil ? imageDataset?.name : nil }
+    var awaitedImage: DatasetID? { !after.isEmpty && imageDataset?.number == nil ? imageDataset?.name : nil }
 }

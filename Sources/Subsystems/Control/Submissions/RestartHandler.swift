@@ -80,7 +80,7 @@ struct RestartHandler: Sendable {
         }
         if !record.state.isFinal { result = try await replica.job(record.id) }
         var message = (result?.message ?? "") + Self.message(about: dependents)
-        if namedJob.keepsCheckpoint, !namedJob.goodCheckpoints.isEmpty, namedJob.isContinuable, !namedJob.role.isTask {
+        if namedJob.keepsCheckpoint, !namedJob.checkpoints.good.isEmpty, namedJob.isContinuable, !namedJob.role.isTask {
             message += " It starts from the beginning. To use its checkpoint instead, cancel it and run "
             message += "`\(namedJob.continueCommand)`."
         } else if await replica.state.count(of: .keptChildren(of: record.id)) > 0 {

@@ -158,7 +158,7 @@ extension SubmitHandler {
             }
             // Skip jobs with dependencies, whose paths may be created later. Also skip jobs that must run as a given
             // Unix user: the check runs as root, and would reveal paths that this user cannot see.
-            guard checksPaths, submission.account == nil, job.after == nil, ContinuousClock.now < checkDeadline,
+            guard checksPaths, submission.account == nil, job.after.isEmpty, ContinuousClock.now < checkDeadline,
                 checkedPaths.insert(job.pathsOnNode).inserted
             else { continue }
             if let missingPath = await paths.missingPath(of: job, on: nil) {

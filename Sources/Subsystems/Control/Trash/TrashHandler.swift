@@ -68,7 +68,7 @@ struct TrashHandler: Sendable {
         {
             throw RPCFailure(.forbidden, refusal)
         }
-        job.after = nil
+        job.after = []
         let admitted = try await checks.admit(job, .restart(of: owner, checksShares: true), call)
         guard let new = admitted.account, new != record.account else { return }
         throw RPCFailure(

@@ -50,8 +50,8 @@ extension TrashItem {
             name.contains("@") ? "" : versions.count == 1 ? "1 version" : "\(versions.count) versions"
         case .secret(_, let wasReplaced): wasReplaced ? "overwritten" : ""
         case .result(let folder, _): "was in \(folder.origin)"
-        case .work: isOverwritten == true ? "overwritten" : size > .zero ? "with its memory" : ""
-        case .volume: isOverwritten == true ? "overwritten files" : ""
+        case .work: isOverwritten ? "overwritten" : size > .zero ? "with its memory" : ""
+        case .volume: isOverwritten ? "overwritten files" : ""
         case .checkpoint(let job, let generation): "generation \(generation) of \(job)"
         case .messages(_, let calls): calls.count == 1 ? "of 1 discarded call" : "of \(calls.count) discarded calls"
         case .output: ""
@@ -83,7 +83,7 @@ extension TrashItem {
         case .result(let folder, _):
             return restored + "; a newer result has its place, so it stays in \(folder.path) on node \(folder.node)"
         case .work(let id):
-            if isOverwritten == true { return restored + "; the definition that it had is in the trash" }
+            if isOverwritten { return restored + "; the definition that it had is in the trash" }
             guard let record = after.job(id) else { return restored }
             if kind == .workspace {
                 let isAsleep = record.service?.desired == 0

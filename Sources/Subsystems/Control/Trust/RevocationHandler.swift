@@ -50,7 +50,7 @@ struct RevocationHandler: Sendable {
         if case .user(let cluster, let owner, _) = try? PeerIdentity(uri: request.identity, organizationalUnit: "read"),
             cluster == call.peer.cluster
         {
-            let locked = await replica.state.topLevelJobs { $0.submitter == owner && $0.lock != nil }
+            let locked = await replica.state.topLevelJobs { $0.submitter == owner && $0.blockers.lock != nil }
             reply.heldCount = UInt32(locked.count)
             reply.held = locked.prefix(20).map(\.specification.name)
             reply.isLocked = true

@@ -77,8 +77,8 @@ struct CatalogView {
         wire.owner = state.datasets[version.id.name]?.owner.rawValue ?? ""
         wire.state = version.stateName
         let incomplete = "Its job did not complete, so it is read only by its number."
-        wire.message = version.withdrawalMessage ?? (version.isIncomplete == true ? incomplete : "")
-        if version.isInTrash == true { wire.message = "\(version.id) is in the trash of its owner." }
+        wire.message = version.withdrawalMessage ?? (version.isIncomplete ? incomplete : "")
+        if version.isInTrash { wire.message = "\(version.id) is in the trash of its owner." }
         if let time = version.withdrawal?.time, case let nodes = state.nodesWithCopies(ofWithdrawalAt: time),
             !nodes.isEmpty
         {
@@ -152,7 +152,7 @@ extension DatasetVersion {
     fileprivate var stateName: String {
         if isWithdrawn { return "withdrawn" }
         if removed != nil { return "removed" }
-        return withdrawal != nil ? "invalid" : isIncomplete == true ? "incomplete" : "valid"
+        return withdrawal != nil ? "invalid" : isIncomplete ? "incomplete" : "valid"
     }
 }
 

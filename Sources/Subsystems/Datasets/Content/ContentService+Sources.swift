@@ -63,7 +63,7 @@ extension ContentService {
     /// Opens the folder that a version refers to; nil if it refers to none.
     func sharedFolder(of version: DatasetVersion) async throws -> GuardedFolder? {
         guard case .folder(let path) = version.content.origin else { return nil }
-        return try await open(path, for: version.creator, isConfined: version.content.isConfined == true)
+        return try await open(path, for: version.creator, isConfined: version.content.isConfined)
     }
 
     private func open(_ path: String, for user: UserID, isConfined: Bool) async throws -> GuardedFolder {
@@ -192,7 +192,7 @@ extension ContentService {
     /// Downloads a version from S3 into this node's cache, which must already have its manifest.
     func cacheBucket(of version: DatasetVersion, key: [UInt8], _ progress: Progress) async throws {
         guard case .storage(let place, let login) = version.content.origin, !entry(of: version).hasTree else { return }
-        let isConfined = version.content.isConfined == true
+        let isConfined = version.content.isConfined
         let bucket = try await files.bucket(place, key: key, named: login, of: version.creator, isConfined: isConfined)
         let manifest = try await entry(of: version).manifest()
         try await storeContent(manifest, of: requireUnpurged(version)) { target, missing, requireSpace in

@@ -52,12 +52,12 @@ extension Dataset {
     /// count when it is written, and is purged only once the count is higher. Because this compares counts rather than
     /// times, neither a wrong clock nor a lagging replica can cause the deletion of files that were uploaded again.
     func purgeCount(for digest: String) -> Int {
-        var count = removed == nil || versions.contains { $0.isInTrash == true } ? 0 : 1
+        var count = removed == nil || versions.contains { $0.isInTrash } ? 0 : 1
         for version in versions {
             if version.isWithdrawn || version.withdrawal?.deletesDerived == true { count += 1 }
             guard version.content.manifest == digest else { continue }
             if version.withdrawal != nil { count += 1 }
-            if version.removed != nil, version.isInTrash != true { count += 1 }
+            if version.removed != nil, !version.isInTrash { count += 1 }
         }
         return count
     }

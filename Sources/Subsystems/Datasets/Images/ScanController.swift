@@ -71,7 +71,7 @@ extension ClusterState {
         at time: Timestamp
     ) throws(Refusal) -> Command {
         var job = ImageScanJob.specification(of: image, advisories: advisories, id: id, at: time)
-        job.container.isIsolated = access.isEnforced(.privacy) ? true : nil
+        job.container.isIsolated = access.isEnforced(.privacy)
         job = try shares.admit(job, of: user, isAdministrator: false, at: time)
         let command = Command.job(.submit(Submission(id: id, specification: job, submitter: user, time: time)))
         var trial = self

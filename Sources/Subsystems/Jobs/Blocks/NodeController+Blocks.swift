@@ -6,7 +6,7 @@ import ClusterState
 extension NodeController {
     /// The command that leases more tasks to run after `record`; empty unless the array's tasks are known to be short.
     func leaseCommands(after record: JobRecord, _ state: ClusterState) -> [Command] {
-        guard record.fitsBlock, record.resumption == nil, let array = record.parent,
+        guard record.fitsBlock, record.checkpoints.resumption == nil, let array = record.parent,
             case let count = blockSizes.extraTaskCount(for: array), count > 0
         else { return [] }
         return [.flow(.leaseTasks(after: record.id, count: count, node: node, time: now()))]

@@ -216,7 +216,7 @@ import Telemetry
                         generation: generation,
                         reason: reason,
                         isDamaged: false,
-                        hasExternalCause: code == nil ? nil : true,
+                        hasExternalCause: code != nil,
                         code: code,
                         time: now()
                     )

@@ -11,10 +11,10 @@ extension JobRecord {
         guard specification.checkpoint.interval == nil, specification.checkpoint.recovery == .restore,
             !specification.resources.checkpointsGPUs, let firstStart = firstStarted
         else { return nil }
-        let newestCheckpoint = catalog.last
+        let newestCheckpoint = checkpoints.catalog.last
         // The incarnation counts the job's containers. The first start, each retry and each iteration add one, so the
         // remaining incarnations were caused by a lost container or a restore.
-        let losses = Int(incarnation.rawValue) - 1 - retriesUsed - completedIterations
+        let losses = Int(incarnation.rawValue) - 1 - attempts.retriesUsed - progress.completedIterations
         return AdaptiveCheckpointInterval(
             frozen: newestCheckpoint?.frozen,
             total: newestCheckpoint?.total,

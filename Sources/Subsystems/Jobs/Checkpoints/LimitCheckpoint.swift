@@ -67,7 +67,7 @@ struct LimitCheckpoint: Equatable {
         } else if !isPossible {
             phase = .waiting
         } else if phase == .waiting, now >= dueTime {
-            phase = .due(since: now, generation: record.lastGeneration)
+            phase = .due(since: now, generation: record.checkpoints.lastGeneration)
         }
         delay = isPossible && phase != .over ? max(.zero, now + postponement(of: record) - firstSignal) : .zero
     }
@@ -84,8 +84,8 @@ struct LimitCheckpoint: Equatable {
         if now - since >= Self.time(for: memory, at: 10, plus: 300) { return true }
         guard record.state == .running else { return false }
         // The first member begins the checkpoint of a gang, by its own run time.
-        return record.lastGeneration > generation
-            || record.role == .member && record.lastCheckpointAttempt ?? .epoch >= dueTime - Self.memberSkew
+        return record.checkpoints.lastGeneration > generation
+            || record.role == .member && record.checkpoints.lastAttempt ?? .epoch >= dueTime - Self.memberSkew
     }
 
     /// The time to store `memory` at a rate in MiB/s, plus some seconds; at most an hour.

@@ -171,6 +171,6 @@ extension RunContext {
         guard container.hasStartedProgram || !record.specification.hasExtraContainers else { return false }
         return !container.isFrozen && !container.isPaused && container.leaseExpiredAt == nil && record.state == .running
             && record.node == node && record.incarnation == key.incarnation && record.instance?.retirement == nil
-            && record.instance?.isNotAlive == false && record.memoryShortage == nil
+            && record.instance?.isNotAlive == false && record.resources.memoryShortage == nil
     }
 }

@@ -38,7 +38,7 @@ extension JobRecord {
         if state.isFinal { return state == .completed ? nil : .layer }
         if isInDoubt || datasets?.denial != nil || request?.isCancel == true { return .layer }
         if exit.isInterruption {
-            return specification.checkpoint.recovery == .restore && newestGoodCheckpoint != nil ? nil : .layer
+            return specification.checkpoint.recovery == .restore && checkpoints.newestGood != nil ? nil : .layer
         }
         // A task of a block may end before its start is in the log.
         guard isFinalExit(with: exit) || lease != nil || isOutOfTime(at: time) else { return nil }

@@ -13,12 +13,12 @@ struct MissedDeadlineHook: JobHook {
             case .cpuTime(let amount, _) = record.specification.objective,
             // A job that did not get its CPU time was warned at the deadline. Warn again only if it also used over 10%
             // more CPU time than it declared.
-            record.metDeadline == true || record.ledger.total.inSeconds > amount.inSeconds * 1.1
+            record.progress.metDeadline == true || record.progress.ledger.total.inSeconds > amount.inSeconds * 1.1
         else { return }
         let externalLoad = describeExternalLoad(key.job)
         let event = JobEvent.endedLate(
             by: ended - deadline,
-            used: record.ledger.total,
+            used: record.progress.ledger.total,
             declared: amount,
             externalLoad: externalLoad
         )

@@ -13,7 +13,8 @@ struct OOMKillHook: JobHook {
         let record = await context.newestState.job(key.job)
         // A migration or a stopping checkpoint ends the container with SIGKILL, and its exit is not the job's.
         let continues =
-            record?.migration != nil || record?.openCheckpoint != nil || record?.incarnation != key.incarnation
+            record?.migrations.current != nil || record?.checkpoints.open != nil
+            || record?.incarnation != key.incarnation
         if case .signalled(_, isOutOfMemory: true) = exit, context.container?.exit?.isSuccess != true, !continues {
             return []
         }

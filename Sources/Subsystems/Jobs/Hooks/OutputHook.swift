@@ -101,7 +101,7 @@ extension JobRecord {
         if case .cancel = request { return true }
         if continuesWithNextStep(after: exit) { return false }
         // A stopping checkpoint, a migration and a restore all end the old container with SIGKILL.
-        let expectsKill = state == .stopping || openCheckpoint != nil || migration != nil
-        return migration?.handover == nil && !(expectsKill && exit == .killed)
+        let expectsKill = state == .stopping || checkpoints.open != nil || migrations.current != nil
+        return migrations.current?.handover == nil && !(expectsKill && exit == .killed)
     }
 }

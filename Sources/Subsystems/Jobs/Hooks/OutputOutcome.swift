@@ -21,11 +21,11 @@ struct OutputOutcome {
         // In most gangs only the first member writes results.
         let missing = record.member?.number ?? 0 == 0 ? report.missingPaths : []
         let required = Set(specification.files.output?.requiredPaths ?? [])
-        let optional = Set((specification.files.stageOut ?? []).filter { $0.isOptional == true }.map(\.path))
-        let staged = Set((specification.files.stageOut ?? []).filter { $0.isOptional != true }.map(\.path))
+        let optional = Set(specification.files.stageOut.filter { $0.isOptional }.map(\.path))
+        let staged = Set(specification.files.stageOut.filter { !$0.isOptional }.map(\.path))
         // A match that is a dangling link is missing under its own name.
         func isRequired(_ path: String) -> Bool {
-            guard specification.files.stageOut != nil else { return required.contains(path) }
+            guard !specification.files.stageOut.isEmpty else { return required.contains(path) }
             return enforcesStageOut && (staged.contains(path) || !optional.contains(path) && !staged.isEmpty)
         }
         missingRequired = missing.filter(isRequired)

@@ -31,7 +31,9 @@ struct TimeLimitHook: JobHook {
         }
         var warning = record.specification.scheduling.warning
         // A warning signal that was due earlier was sent to the job's previous container.
-        let migrationTime = record.migration?.handover?.frozen ?? record.lastMove.map { $0.at - $0.downtime } ?? began
+        let migrationTime =
+            record.migrations.current?.handover?.frozen ?? record.migrations.lastMeasured.map { $0.at - $0.downtime }
+            ?? began
         if let grace = warning?.grace, end - grace < max(began, migrationTime) { warning = nil }
         context.container?.limitCheckpoint.setLimit(
             ContainerAlarm(end: end, warning: warning, overtime: record.specification.timeLimitGrace),

@@ -29,13 +29,15 @@ extension JobRunner {
         else { return }
         // An operation, such as storing a checkpoint, may have kept a new limit from being written.
         guard limit == status.memoryLimit else { return applyLimits(record) }
-        if record.memoryShortage != nil, fence.mayRun {
+        if record.resources.memoryShortage != nil, fence.mayRun {
             do { try host.renewMemoryHold(of: status.key) } catch {
                 logger.warning("memory.hold.failed", metadata: ["container": "\(status.key)", "error": "\(error)"])
             }
         }
         let maximum = record.specification.resources.maxMemory ?? limit
-        guard min(used, maximum) > record.memoryShortage?.used ?? limit, !status.isReportingMemory else { return }
+        guard min(used, maximum) > record.resources.memoryShortage?.used ?? limit, !status.isReportingMemory else {
+            return
+        }
         container?.isReportingMemory = true
         let command = Command.memory(
             .reportMemoryShortage(job: job, incarnation: record.incarnation, used: used, time: now())

@@ -11,7 +11,7 @@ struct MemoryController: LeaderController {
     let cooldown = Duration.milliseconds(100)
 
     func isTriggered(by jobs: [JobID], in state: ClusterState) -> Bool {
-        state.count(of: .shortOfMemory) > 0 && jobs.contains { state.job($0)?.memoryShortage != nil }
+        state.count(of: .shortOfMemory) > 0 && jobs.contains { state.job($0)?.resources.memoryShortage != nil }
     }
 
     func steps(_ view: LeaderView) -> [LeaderStep] {

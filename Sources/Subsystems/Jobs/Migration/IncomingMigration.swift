@@ -47,7 +47,9 @@ import Telemetry
                 try Task.checkCancellation()
             }
             await runner.onAbort { _ in prepareTask.cancel() }
-            await runner.observeRecord { record in if record?.migration?.number != number { prepareTask.cancel() } }
+            await runner.observeRecord { record in
+                if record?.migrations.current?.number != number { prepareTask.cancel() }
+            }
             let timer = Task(name: "migration.prepare.limit") {
                 try? await Task.sleep(for: Migration.preparationTimeout)
                 if !Task.isCancelled { prepareTask.cancel() }
@@ -91,7 +93,7 @@ import Telemetry
     }
 
     private func decline(_ number: UInt64, _ reason: String) async {
-        guard await newestState.job(job)?.migration?.number == number else { return }
+        guard await newestState.job(job)?.migrations.current?.number == number else { return }
         await report([
             .migration(.abortMigration(job: job, number: number, reason: reason, declinedBy: node, time: now()))
         ])
@@ -124,7 +126,7 @@ import Telemetry
                 link: controller.link,
                 mayRun: { [fence] in fence.mayRun },
                 logger: logger,
-                isLazy: { [self] in await newestState.job(job)?.migration?.handover?.isLazy ?? false },
+                isLazy: { [self] in await newestState.job(job)?.migrations.current?.handover?.isLazy ?? false },
                 onRunning: { [self] memory, sent in
                     // Treat the memory limit as not yet set, as after any restore, so that the next pass sets it.
                     await runner.watch(
@@ -140,7 +142,8 @@ import Telemetry
             await runner.onAbort { shell.send(.cancelled(reason: $0)) }
             let node = node
             await runner.observeRecord { record in
-                guard let migration = record?.migration, migration.number == number, migration.destination == node
+                guard let migration = record?.migrations.current, migration.number == number,
+                    migration.destination == node
                 else {
                     return shell.send(.withdrawn(reason: "the migration is over"))
                 }
@@ -187,7 +190,7 @@ import Telemetry
                         )
                     ])
                 }
-                while let migration = await newestState.job(key.job)?.migration, migration.number == number,
+                while let migration = await newestState.job(key.job)?.migrations.current, migration.number == number,
                     migration.phase != .running
                 {
                     // If the hand-over is committed before this report, the report is refused and the loop repeats.

@@ -52,7 +52,13 @@ import Transport
             hasAddress: record?.address != nil
         )
         let core = MigrationSourceOperation(resuming: request, timeouts: settings.checkpointLimits, now: .now)
-        run(core, key, record, to: record?.migration.flatMap { $0.number == number ? $0.destination : nil }, host)
+        run(
+            core,
+            key,
+            record,
+            to: record?.migrations.current.flatMap { $0.number == number ? $0.destination : nil },
+            host
+        )
     }
 
     private func run(
@@ -105,7 +111,7 @@ import Transport
             shell.stateChanged(verdict)
             // The leader, a user or the destination has aborted the migration.
             if verdict == .isOurs || verdict == .released { shell.abort("the migration was aborted") }
-            if let migration = record?.migration, migration.number == number, migration.phase == .running {
+            if let migration = record?.migrations.current, migration.number == number, migration.phase == .running {
                 shell.destinationStarted()
             }
         }
@@ -167,7 +173,7 @@ import Transport
     /// Kills the frozen container of a job whose dump has been sent; false when the destination must not restore it.
     private func releaseLocks(of key: ContainerKey, migration number: UInt64, _ host: any MigrationHost) async -> Bool {
         guard let folders = host.retainedFolders(key) else { return false }
-        if await newestState.job(job)?.migration?.releasesLocks != true {
+        if await newestState.job(job)?.migrations.current?.releasesLocks != true {
             do {
                 try await review(lockFiles: try await host.requireReleasableLocks(of: key, folders))
             } catch {
@@ -208,7 +214,7 @@ import Transport
 
     /// Keeps the dump of an ended migration if the rollback to this node needs it, and returns whether it did.
     private func keepDump(of key: ContainerKey) async -> Bool {
-        guard let migration = await newestState.job(job)?.migration, migration.isRollback,
+        guard let migration = await newestState.job(job)?.migrations.current, migration.isRollback,
             migration.incarnation == key.incarnation
         else { return false }
         runner.keptDump = key
@@ -216,7 +222,7 @@ import Transport
     }
 
     func dropUnneededDump(_ record: JobRecord?) {
-        guard let key = runner.keptDump, record?.migration?.incarnation != key.incarnation else { return }
+        guard let key = runner.keptDump, record?.migrations.current?.incarnation != key.incarnation else { return }
         runner.keptDump = nil
         guard let host = host.abilities.migration, let folders = host.retainedFolders(key) else { return }
         Task(name: "migration.dump.remove") { await host.removeFolders(folders) }

@@ -78,13 +78,13 @@ import Replication
 
     private func actionOnFindings() async -> FileFindings.Action {
         let state = await context.newestState
-        let origin = record.resumption?.origin ?? .recovery
+        let origin = record.checkpoints.resumption?.origin ?? .recovery
         let rule = plan.specification.checkpoint.onConflict
         // Until all nodes know doubts, a job can only wait for its user's word.
         guard state.hasNewestFormat else {
             return FileFindings.action(rule ?? .wait, for: origin, isAccepted: origin == .named)
         }
-        let isAccepted = state.attemptOwner(of: record).doubts?.acceptsFiles == true
+        let isAccepted = state.attemptOwner(of: record).result.doubts?.acceptsFiles == true
         return FileFindings.action(rule, for: origin, isAccepted: isAccepted)
     }
 
@@ -155,7 +155,7 @@ import Replication
             kind,
             time: time,
             incarnation: plan.key.incarnation.rawValue,
-            unusedIncarnation: record.lastIncarnation?.rawValue
+            unusedIncarnation: record.migrations.lastIncarnation?.rawValue
         )
         let neighbours = await otherWriters(since: time)
         let members = await context.newestState.otherMembers(of: record)
@@ -217,7 +217,7 @@ import Replication
         guard findings.isEmpty, !setAside.isEmpty else { return findings.possibleConflicts += setAside }
         // A program that walks the mount would read its own lost work again.
         let message = "For lack of space, what it wrote after \(point) was moved to a folder that you should delete"
-        let isAccepted = plan.specification.checkpoint.onConflict == .restart && record.resumption == nil
+        let isAccepted = plan.specification.checkpoint.onConflict == .restart && record.checkpoints.resumption == nil
         try await proceed(despite: Doubt(.files, message, paths: setAside, isAccepted: isAccepted))
     }
 

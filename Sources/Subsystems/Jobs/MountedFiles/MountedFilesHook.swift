@@ -30,7 +30,7 @@ struct MountedFilesHook: JobHook {
             case let owner = state.attemptOwner(of: record), let file = owner.logFile,
             record.isFinalExit(with: exit), context.hasLease, let host = host.abilities.fileRollback
         else { return [] }
-        var lines = (owner.fileWarnings ?? []).map { "warning: \($0)" }
+        var lines = owner.result.fileWarnings.map { "warning: \($0)" }
         if case .signalled(_, isOutOfMemory: true) = exit, record.specification.failsOnOOM {
             lines.append("error: Detected an oom-kill event. A process ran out of memory; request more.")
         }

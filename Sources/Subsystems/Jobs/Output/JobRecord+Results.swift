@@ -18,7 +18,7 @@ extension JobRecord {
 
     /// Whether nothing is known against the output that was collected after a successful exit.
     func isResultSound(_ report: OutputReport) -> Bool {
-        let staged = (specification.files.stageOut ?? []).filter { $0.isOptional != true }.map(\.path)
+        let staged = specification.files.stageOut.filter { !$0.isOptional }.map(\.path)
         // In most gangs only the first member writes results.
         let required = Set(member?.number ?? 0 > 0 ? [] : specification.files.output?.requiredPaths ?? staged)
         return !isInDoubt && report.omissions.isEmpty && required.isDisjoint(with: report.missingPaths)

@@ -75,7 +75,7 @@ struct ProgressHook: JobHook {
     private func noProgressWarning(of record: JobRecord, beyond limit: Duration, in context: RunContext) -> JobEvent? {
         let runTime = record.incarnationStarted.map { context.now() - $0 } ?? .zero
         // Usually only one member of a gang prints the progress.
-        guard runTime >= limit, record.role.hasOwnLifecycle, record.reportedProgress == nil,
+        guard runTime >= limit, record.role.hasOwnLifecycle, record.progress.reported == nil,
             context.container?.progress == nil
         else { return nil }
         return .progressNotFound(in: runTime)

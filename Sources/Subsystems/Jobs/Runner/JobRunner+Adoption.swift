@@ -20,7 +20,7 @@ extension JobRunner {
         let key = found.key
         switch found.state {
         case .ended(let exit):
-            container = ContainerStatus(key: key, allocation: record.allocation)
+            container = ContainerStatus(key: key, allocation: record.resources.allocation)
             // Use the time at which the container really ended, not the time of the adoption, to judge the job's
             // deadline.
             let moment = found.endedAt.map { min(max($0, record.incarnationStarted ?? $0), now()) }
@@ -37,7 +37,7 @@ extension JobRunner {
             // Pass no memory limit, so that it is written again: the previous agent's write may have been refused.
             watch(key, allocation: .zero, cpuLimit: record.cpuLimit, memoryLimit: nil)
             container?.isPaused = host.isPaused(key)
-            container?.fullVolume = record.fullVolume?.name
+            container?.fullVolume = record.blockers.fullVolume?.name
             container?.isAlarmUnknown = true
             hasUnrecordedCheckpoint = completedCheckpoint(of: record, among: stored) != nil
             await finishAdoption { [self] in await resumeAdopted(key, record, stored: stored) }

@@ -28,7 +28,7 @@ extension JobRunner {
             if !record.role.hasOwnLifecycle { return }
             // Check the record and not the outcome, because a repeated write is refused if the first one was applied.
             guard let currentRecord = await newestState.job(key.job), currentRecord.state == .checkpointing,
-                currentRecord.incarnation == key.incarnation, let open = currentRecord.openCheckpoint
+                currentRecord.incarnation == key.incarnation, let open = currentRecord.checkpoints.open
             else { return }
             await takeCheckpoint(open, of: currentRecord, key)
         }
@@ -107,8 +107,8 @@ extension JobRunner {
                 key: key,
                 specification: record.specification,
                 cpuLimit: record.cpuLimit,
-                earlierCPUTime: record.ledger.endedContainersTime,
-                oldestSegment: record.catalog.first?.segment
+                earlierCPUTime: record.progress.ledger.endedContainersTime,
+                oldestSegment: record.checkpoints.catalog.first?.segment
             ),
             limits: settings.checkpointLimits,
             host: host,
@@ -120,14 +120,14 @@ extension JobRunner {
                 Task(name: "checkpoint.offer") { await copies.offer(key.job, request.generation) }
             },
             onRecord: { [self] stored in
-                let entry = catalogEntry(stored, completedIterations: record.completedIterations)
+                let entry = catalogEntry(stored, completedIterations: record.progress.completedIterations)
                 await report([.checkpoint(.checkpointRecorded(job: key.job, entry: entry, time: now()))])
             }
         )
         operation?.containerEnded = { shell.containerEnded() }
         if !record.role.hasOwnLifecycle {
             operation?.recordChanged = {
-                if $0?.openCheckpoint?.generation != open.generation { shell.abort("another member has failed") }
+                if $0?.checkpoints.open?.generation != open.generation { shell.abort("another member has failed") }
             }
         }
         if open.stops, record.isReplaceable {
@@ -197,20 +197,20 @@ extension JobRunner {
     /// Records a checkpoint that the previous agent completed but did not report.
     func recordCompletedCheckpoint(_ record: JobRecord, stored: [CheckpointRecord]) async {
         guard let complete = completedCheckpoint(of: record, among: stored) else { return }
-        let entry = catalogEntry(complete, completedIterations: record.completedIterations)
+        let entry = catalogEntry(complete, completedIterations: record.progress.completedIterations)
         await report([.checkpoint(.checkpointRecorded(job: record.id, entry: entry, time: now()))])
     }
 
     /// The job's open checkpoint, if its files are complete.
     func completedCheckpoint(of record: JobRecord, among stored: [CheckpointRecord]) -> CheckpointRecord? {
-        guard record.state == .checkpointing, let open = record.openCheckpoint else { return nil }
+        guard record.state == .checkpointing, let open = record.checkpoints.open else { return nil }
         return stored.first { $0.job == record.id && $0.generation == open.generation && $0.state == .complete }
     }
 
     /// Fails an incomplete checkpoint; a user's request for it is tried again.
     func failInterruptedCheckpoint(_ record: JobRecord) async {
         guard let current = await newestState.job(record.id), current.state == .checkpointing,
-            let open = current.openCheckpoint
+            let open = current.checkpoints.open
         else { return }
         await checkpointFailed(open.generation, "the agent ended while it was being taken", isInterrupted: true)
     }

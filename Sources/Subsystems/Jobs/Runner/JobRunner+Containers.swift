@@ -39,11 +39,11 @@ extension JobRunner {
         plan.storesStreams =
             record.specification.files.output != nil && record.specification.outputDataset == nil
             && !record.role.returnsResult
-        plan.completedIterations = record.completedIterations
+        plan.completedIterations = record.progress.completedIterations
         if record.specification.tracksFiles {
             let owner = await newestState.attemptOwner(of: record)
             plan.trackedAttempt = owner.attemptName
-            plan.needsEarlierFolders = record.firstStarted != nil && owner.doubts?.acceptsFiles != true
+            plan.needsEarlierFolders = record.firstStarted != nil && owner.result.doubts?.acceptsFiles != true
         }
         if record.specification.type.isCoscheduled { plan.gangMember = await newestState.containerMember(record) }
         // A user's services reach each other by short names such as `db`, as under Compose and Kubernetes.
@@ -108,7 +108,7 @@ extension JobRunner {
         // Add a last sample to the history. After a migration the incarnation differs, and the job's CPU time ledger
         // already includes this container.
         if let last, let record = await newestState.job(job), record.incarnation == key.incarnation {
-            runtimeStatus?.consumedCPUTime = record.ledger.endedContainersTime + last.cpuTime
+            runtimeStatus?.consumedCPUTime = record.progress.ledger.endedContainersTime + last.cpuTime
         }
         recordSample(at: moment)
         // Wait for the report of the start, or a very short job would have no start time.

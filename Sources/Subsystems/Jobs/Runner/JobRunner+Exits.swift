@@ -21,7 +21,7 @@ extension JobRunner {
         let exit = await applyingFailOnOOM(applyingOOMKills(exit, last, container), last)
         guard exit == .killed, let last, last.isMachineOutOfMemory,
             exhaustedNodeMemory(last, before: container?.recentSamples.last),
-            let record = await newestState.job(job), record.openCheckpoint?.stops != true
+            let record = await newestState.job(job), record.checkpoints.open?.stops != true
         else { return exit }
         if record.memoryLimit != nil {
             guard record.specification.resources.maxMemory != nil, let key = container?.key,
@@ -43,7 +43,7 @@ extension JobRunner {
         if let last, last.memoryKills > 0 {
             return .signalled(number: SIGKILL, isOutOfMemory: !last.isMachineOutOfMemory)
         }
-        let wasKilled = ([record] + state.siblings(of: record)).contains { $0.oomKillReported != nil }
+        let wasKilled = ([record] + state.siblings(of: record)).contains { $0.result.oomKillReported != nil }
         return wasKilled ? .signalled(number: SIGKILL, isOutOfMemory: true) : exit
     }
 
@@ -84,7 +84,9 @@ extension JobRunner {
         // Use the previous sample. A kill in the newest sample may be about to end the container, and then the exit
         // reports it.
         let sample = status.recentSamples[status.recentSamples.count - 2]
-        guard let record = state.job(job), sample.memoryKills > 0 || record.oomKillReported != nil else { return }
+        guard let record = state.job(job), sample.memoryKills > 0 || record.result.oomKillReported != nil else {
+            return
+        }
         if let warning = context.memoryWarning(record, sample) {
             container?.pendingReport = Task(name: "job.note") {
                 await status.pendingReport?.value
@@ -93,8 +95,8 @@ extension JobRunner {
         }
         // The surviving processes would hang, or overwrite files with results of incomplete input. The user of an
         // interactive job sees the kill, and keeps the session.
-        guard record.specification.failsOnOOM, record.specification.container.isAttended != true, operation == nil,
-            record.task == .run(status.key.incarnation), record.state == .running, record.migration == nil
+        guard record.specification.failsOnOOM, !record.specification.container.isAttended, operation == nil,
+            record.task == .run(status.key.incarnation), record.state == .running, record.migrations.current == nil
         else { return }
         container?.isStoppedForOOM = true
         stop(status.key, grace: record.specification.stopGrace)

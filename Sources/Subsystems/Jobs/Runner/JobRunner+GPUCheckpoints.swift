@@ -88,7 +88,7 @@ extension JobRunner {
             return record.state == .running
         }
         guard shouldResume(record) else { return false }
-        if let migration = record.migration {
+        if let migration = record.migrations.current {
             // A container frozen by lease expiry is not thawed during a migration, so the migration must end first.
             if status.leaseExpiredAt != nil || (migration.number == gpus.migration && record.request == nil) {
                 return false
@@ -190,7 +190,8 @@ extension JobRecord {
         guard let due = nextCheckpointDue(now: now), let interval = specification.checkpoint.interval,
             let started = incarnationStarted
         else { return nil }
-        let lastSavedIncarnation: Int = newestGoodCheckpoint.map { Int($0.incarnation.rawValue) } ?? completedIterations
+        let lastSavedIncarnation: Int =
+            checkpoints.newestGood.map { Int($0.incarnation.rawValue) } ?? progress.completedIterations
         let unsavedIncarnations: Int = min(10, Int(incarnation.rawValue) - lastSavedIncarnation - 1)
         return unsavedIncarnations > 0 ? max(due, started + interval * (1 << unsavedIncarnations)) : due
     }

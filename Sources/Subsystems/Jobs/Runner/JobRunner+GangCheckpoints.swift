@@ -16,7 +16,7 @@ extension JobRunner {
     ///
     /// It does not wait for one of the node's checkpoint slots, because that would stall all other members.
     func checkpointMember(_ record: JobRecord, _ key: ContainerKey) {
-        guard let open = record.openCheckpoint, record.checkpoint(open.generation) == nil, isRunning else { return }
+        guard let open = record.checkpoints.open, record.checkpoint(open.generation) == nil, isRunning else { return }
         runOperation(.checkpoint) { [self] in
             if await lockWithGang(open.generation, key), await waitForMemory(open.generation, key) {
                 await takeCheckpoint(open, of: record, key)
@@ -28,7 +28,7 @@ extension JobRunner {
 
     /// Asks the whole gang to stop with a checkpoint, unless this member is migrating.
     func stopGangForShutdown(_ record: JobRecord) {
-        guard record.migration == nil else { return }
+        guard record.migrations.current == nil else { return }
         runOperation(.report) { [self] in await report([.checkpoint(.stopForShutdown(job: job, time: now()))]) }
     }
 
@@ -42,9 +42,9 @@ extension JobRunner {
         }
         let deadline = ContinuousClock.now + Self.lockTimeout
         let record = await waitForRecord(after: reachBarrier(key, generation), deadline: deadline) {
-            $0.barrier == .open || $0.openCheckpoint?.generation != generation
+            $0.checkpoints.barrier == .open || $0.checkpoints.open?.generation != generation
         }
-        if let record { return record.openCheckpoint?.generation == generation }
+        if let record { return record.checkpoints.open?.generation == generation }
         // Unlock before reporting, because the report waits for a leader.
         await bestEffort("unlock the network", of: key) { try await host.abilities.network?.unlockNetwork(key) }
         let hasTimedOut = ContinuousClock.now >= deadline
@@ -59,8 +59,8 @@ extension JobRunner {
     private func waitForMemory(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
         guard postCopy != nil else { return true }
         // The end of a post-copy reconciles the job, which evaluates this condition again.
-        let record = await waitForRecord { postCopy == nil || $0.openCheckpoint?.generation != generation }
-        if let record { return record.openCheckpoint?.generation == generation }
+        let record = await waitForRecord { postCopy == nil || $0.checkpoints.open?.generation != generation }
+        if let record { return record.checkpoints.open?.generation == generation }
         await bestEffort("unlock the network", of: key) { try await host.abilities.network?.unlockNetwork(key) }
         await checkpointFailed(generation, "it was interrupted before the dump", isInterrupted: true)
         return false
@@ -69,13 +69,14 @@ extension JobRunner {
     private func barrierTimeoutReason() async -> String {
         let state = await newestState
         let members = state.job(job)?.parent.map { state.members(of: $0) } ?? []
-        let lateMember = members.first { $0.barrier == nil }?.node.map { "node \($0)" } ?? "the other members"
+        let lateMember =
+            members.first { $0.checkpoints.barrier == nil }?.node.map { "node \($0)" } ?? "the other members"
         return "it waited \(Self.lockTimeout.text) for \(lateMember) to lock the network"
     }
 
     /// Keeps the container frozen until the gang's checkpoint ends, and returns whether every member stored its part.
     private func isStoppedWithGang(_ generation: CheckpointGeneration) async -> Bool {
-        _ = await waitForRecord { $0.openCheckpoint?.generation != generation }
+        _ = await waitForRecord { $0.checkpoints.open?.generation != generation }
         return await newestState.job(job)?.checkpoint(generation)?.state == .complete
     }
 
@@ -101,9 +102,9 @@ extension JobRunner {
     /// The gang's start timeout bounds the wait.
     func waitToRestoreWithGang(_ generation: CheckpointGeneration, _ key: ContainerKey) async -> Bool {
         let record = await waitForRecord(after: reachBarrier(key, generation)) {
-            $0.barrier == .open || $0.state != .restoring || $0.incarnation != key.incarnation
+            $0.checkpoints.barrier == .open || $0.state != .restoring || $0.incarnation != key.incarnation
         }
-        return record?.barrier == .open && record?.incarnation == key.incarnation
+        return record?.checkpoints.barrier == .open && record?.incarnation == key.incarnation
     }
 
     private func reachBarrier(_ key: ContainerKey, _ generation: CheckpointGeneration) -> Command {

@@ -48,7 +48,7 @@ extension JobRunner {
             record.state.mayHaveContainer
         else { return }
         // Do not thaw during a migration, because only the migration code knows whether the destination has taken over.
-        guard record.migration == nil, operation?.kind != .migrate else { return }
+        guard record.migrations.current == nil, operation?.kind != .migrate else { return }
         guard !hasUnrecordedCheckpoint else { return }
         // CRIU cannot finish in a frozen cgroup, and a dump across a thaw would be inconsistent.
         if let operation, operation.kind == .checkpoint {

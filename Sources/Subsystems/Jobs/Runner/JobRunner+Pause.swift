@@ -14,9 +14,9 @@ extension JobRunner {
         else { return false }
         let key = status.key
         let shouldPause = record.shouldBeFrozen || status.fullVolume != nil && record.mayBeFrozen
-        let isReported = (record.frozen != nil) == shouldPause
+        let isReported = (record.blockers.frozen != nil) == shouldPause
         let isApplied = status.isPaused == shouldPause
-        if status.fullVolume != record.fullVolume?.name, isApplied || !shouldPause {
+        if status.fullVolume != record.blockers.fullVolume?.name, isApplied || !shouldPause {
             let command = Command.volume(
                 .volumeFilled(job: key.job, incarnation: key.incarnation, name: status.fullVolume, time: now())
             )

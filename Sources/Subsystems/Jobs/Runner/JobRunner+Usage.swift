@@ -20,7 +20,7 @@ extension JobRunner {
         current.targetCPUTime = allocation.desired
         current.predictedEnd = allocation.predictedEnd
         if let speed = allocation.speed, record.specification.kind == .iterative {
-            current.speed = (speed.fixed, speed.divisible, record.measuredIterations.count)
+            current.speed = (speed.fixed, speed.divisible, record.progress.measuredIterations.count)
         }
         runtimeStatus = current
         measure(record)
@@ -77,14 +77,14 @@ extension JobRunner {
     func consumedCPUTime(_ record: JobRecord) -> Duration {
         guard let status = container, status.key.incarnation == record.incarnation,
             let reading = status.recentSamples.last?.cpuTime
-        else { return record.ledger.total }
-        return record.ledger.endedContainersTime + max(reading, record.ledger.current)
+        else { return record.progress.ledger.total }
+        return record.progress.ledger.endedContainersTime + max(reading, record.progress.ledger.current)
     }
 
     /// The job's reported progress, including a report that is not in the log yet.
     func progress(_ record: JobRecord) -> ReportedProgress? {
-        guard container?.key.incarnation == record.incarnation else { return record.reportedProgress }
-        return container?.progress ?? record.reportedProgress
+        guard container?.key.incarnation == record.incarnation else { return record.progress.reported }
+        return container?.progress ?? record.progress.reported
     }
 
     /// Records the completed fraction that the container has most recently reported.
@@ -92,7 +92,8 @@ extension JobRunner {
         let known = progress(record)
         guard fraction != known?.fraction, let key = container?.key else { return }
         // The newest periodic sample may be a second old.
-        let cpuTime = host.sample(key).map { record.ledger.endedContainersTime + $0.cpuTime } ?? consumedCPUTime(record)
+        let cpuTime =
+            host.sample(key).map { record.progress.ledger.endedContainersTime + $0.cpuTime } ?? consumedCPUTime(record)
         let point = ReportedProgress.Point(fraction: fraction, cpuTime: cpuTime, runTime: record.runTime(at: now()))
         container?.progress = known?.adding(point) ?? ReportedProgress(point)
     }
@@ -118,9 +119,9 @@ extension JobRunner {
         guard isDue || hasJustMetObjective(record), let container, container.exit == nil,
             let reading = container.recentSamples.last?.cpuTime, record.incarnationStarted != nil
         else { return nil }
-        let newProgress = container.progress == record.reportedProgress ? nil : container.progress
-        guard reading > record.ledger.current || newProgress != nil else { return nil }
-        let hasNewPeak = container.peak.merged(with: record.peakUsage) != record.peakUsage
+        let newProgress = container.progress == record.progress.reported ? nil : container.progress
+        guard reading > record.progress.ledger.current || newProgress != nil else { return nil }
+        let hasNewPeak = container.peak.merged(with: record.resources.peakUsage) != record.resources.peakUsage
         return LedgerReading(
             job: job,
             incarnation: container.key.incarnation,

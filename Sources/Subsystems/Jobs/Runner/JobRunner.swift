@@ -115,7 +115,7 @@ import Waiting
         if record?.state == .suspended { usableVCPUs = knownWidth }
         // Update the migration endpoint first, because the destination node calls it as soon as it sees the migration.
         controller.endpoint.update(
-            record?.migration.flatMap { $0.source == node ? $0 : nil },
+            record?.migrations.current.flatMap { $0.source == node ? $0 : nil },
             of: job,
             usableVCPUs: knownWidth
         )
@@ -127,7 +127,7 @@ import Waiting
             return
         }
         migrator.outgoing.dropUnneededDump(record)
-        if preCopy?.migration != record?.migration?.number { preCopy = nil }
+        if preCopy?.migration != record?.migrations.current?.number { preCopy = nil }
         guard let record else { return releaseDeletedJob(state) }
         if container == nil, !record.state.mayHaveContainer { claim = nil }
         startNextOperation(record, state)
@@ -160,7 +160,7 @@ import Waiting
         }
         if reconcileGPUResume(record) || reconcilePause(record, state) { return }
         let status = container
-        if let migration = record.migration, let task = record.migrationTask(on: node),
+        if let migration = record.migrations.current, let task = record.migrationTask(on: node),
             migrator.perform(task, record, migration)
         {
             return
@@ -202,7 +202,7 @@ import Waiting
             }
         case .receive: break
         case .run(let incarnation):
-            if record.state == .checkpointing, record.role.hasOwnLifecycle, let open = record.openCheckpoint {
+            if record.state == .checkpointing, record.role.hasOwnLifecycle, let open = record.checkpoints.open {
                 return closeOrphanedCheckpoint(open)
             }
             guard let status, status.key.incarnation == incarnation else {

@@ -25,6 +25,6 @@ extension PeakUsage {
             usage > vcpus ?? .zero
         else { return }
         vcpus = usage
-        isCPULimited = usage.rawValue > 0.85 * available.rawValue ? true : nil
+        isCPULimited = usage.rawValue > 0.85 * available.rawValue
     }
 }

@@ -16,7 +16,7 @@ struct StepFiles: Sendable {
 
     /// The files that a step of the job's current attempt leaves.
     init(after step: Int, of job: JobRecord, in root: String) {
-        let incarnation = job.stepRuns?.dropFirst(step).first?.incarnation.rawValue ?? 0
+        let incarnation = job.progress.stepRuns.dropFirst(step).first?.incarnation.rawValue ?? 0
         // The files are not synced to disk, so they are valid only until the machine restarts.
         folder = "\(root)/\(job.id)/\(incarnation)-\(Machine.bootID)"
     }

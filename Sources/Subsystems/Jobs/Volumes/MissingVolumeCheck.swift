@@ -44,9 +44,9 @@ actor MissingVolumeCheck: Service {
             case .unresponsive, .automountFailed, .onMachineDisk: continue
             }
             isAnyMissing = isAnyMissing || isMissing
-            guard isMissing != (measurement.isMissing == true) else { continue }
+            guard isMissing != measurement.isMissing else { continue }
             measurement.node = node
-            measurement.isMissing = isMissing ? true : nil
+            measurement.isMissing = isMissing
             let report = VolumeCommand.volumeMeasured(id: volume.id, number: volume.number, measurement: measurement)
             _ = try await replica.propose(Command.volume(report))
         }
@@ -67,7 +67,7 @@ struct MeasuredVolumesQuery: StateQuery {
                 let storage = storages.first(where: { $0.name == volume.storage })
             else { return false }
             let isRepointed = !storage.nodes.nodes.isEmpty && !storage.nodes.nodes.contains(measurement.node)
-            return measurement.node == node || measurement.isMissing == true || isRepointed
+            return measurement.node == node || measurement.isMissing || isRepointed
         }
     }
 }

@@ -106,7 +106,7 @@ extension NodeController {
         let state = await newestState
         for runner in writers(of: volume.id) where runner.container?.fullVolume == volume.id.name {
             guard let key = runner.container?.key, let record = state.job(key.job) else { continue }
-            let isOverdue = record.fullVolume.map { now() - $0.since > FullVolume.timeout } ?? false
+            let isOverdue = record.blockers.fullVolume.map { now() - $0.since > FullVolume.timeout } ?? false
             guard isOverdue || record.state == .stopping && volume.state == .locked else { continue }
             runner.container?.killCause = .volumeFull(name: volume.id.name, used: volume.used, quota: volume.quota)
             await bestEffort("kill the writer of a full volume", of: key) { [host] in

@@ -120,7 +120,7 @@ extension ContainerPlan {
             supplied.filling = VolumeFilling(
                 name: folder.volume.id.name,
                 workFolder: folder.recoveryPath,
-                takesImageFiles: mount.isFilledFromImage == true
+                takesImageFiles: mount.isFilledFromImage
             )
             mounts.append(supplied)
         }

@@ -29,7 +29,7 @@ struct VolumeHook: JobHook {
         let record = await context.newestState.job(record.id) ?? record
         let written = record.writtenVolumes
         context.container?.writtenVolumes = written
-        context.container?.fullVolume = record.fullVolume?.name
+        context.container?.fullVolume = record.blockers.fullVolume?.name
         for id in written { watchQuota(id) }
     }
 

@@ -7,7 +7,7 @@ extension BundleBuilder {
         let isRestricted = request.isolation != nil || request.securityContext != nil
         let edits = try DeviceEdits(
             request.devices,
-            named: request.setup.devices ?? [],
+            named: request.setup.devices,
             folders: cdiFolders,
             trustedHooks: isRestricted ? [] : trustedHooks,
             usesNodeSoftware: request.image.key.isNodeRoot

@@ -90,15 +90,15 @@ struct BundleBuilder {
         if request.member != nil { initArguments = InitProcess.wrappedInInit(arguments) }
         if request.isStep, hasInit { initArguments = InitProcess.wrappedInInit(initArguments) }
         // An init container may put the program into a shared folder.
-        if request.setup.extraContainers != nil, hasInit { initArguments = InitProcess.searchingLater(initArguments) }
+        if !request.setup.extraContainers.isEmpty, hasInit { initArguments = InitProcess.searchingLater(initArguments) }
         if portable != nil || request.id.isReused { initArguments = InitProcess.wrappedInInit(initArguments) }
-        if request.setup.stopsAllProcesses == true || request.member?.isIdle == true {
+        if request.setup.stopsAllProcesses || request.member?.isIdle == true {
             initArguments = InitProcess.stoppingAll(
                 initArguments,
                 with: request.setup.stopSignal ?? request.image.stopSignal ?? SIGTERM
             )
         }
-        if request.setup.isAttended == true {
+        if request.setup.isAttended {
             try requireInit()
             initArguments = InitProcess.interactiveArguments + arguments
         }
@@ -121,7 +121,7 @@ struct BundleBuilder {
             try requireInit()
             initArguments = InitProcess.forGangMember(initArguments, isIdle: member.isIdle)
         }
-        if portable != nil, request.setup.isAttended != true {
+        if portable != nil, !request.setup.isAttended {
             initArguments = InitProcess.forPortableContainer(initArguments, isRestored: request.checkpoint != nil)
         }
         if request.id.isReused { initArguments = InitProcess.servingTasks(initArguments) }
@@ -139,7 +139,7 @@ struct BundleBuilder {
                     ambient: []
                 ),
                 oomScoreAdj: request.oomPriority.score,
-                rlimits: request.setup.ulimits?.map(RuntimeSpecification.Process.Rlimit.init)
+                rlimits: request.setup.ulimits.nilIfEmpty?.map(RuntimeSpecification.Process.Rlimit.init)
             ),
             root: .init(path: folder.rootMount),
             hostname: String(request.hostname.prefix(63)),
@@ -165,7 +165,7 @@ struct BundleBuilder {
         if hasUserNamespace {
             try specification.addUserNamespace(
                 deviceGroups: devices.groups,
-                sharesNetwork: request.setup.usesHostNetwork == true
+                sharesNetwork: request.setup.usesHostNetwork
             )
         } else if request.isNetworkIsolated, networkPath == nil {
             specification.addNetworkNamespace()
@@ -173,7 +173,7 @@ struct BundleBuilder {
         if let portable { specification.makePortable(as: portable.hostUser, criu: portable.criu, in: folder) }
         if portable != nil || !privileges.isRoot { specification.adaptToUserNamespace(hasAllIDs: hasAllIDs) }
         if !privileges.isRoot { specification.adaptToRootlessAgent() }
-        if request.setup.nestsContainers == true { try NestedContainers.allow(in: &specification, as: unixUser) }
+        if request.setup.nestsContainers { try NestedContainers.allow(in: &specification, as: unixUser) }
         return specification
     }
 

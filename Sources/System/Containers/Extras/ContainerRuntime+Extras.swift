@@ -212,7 +212,7 @@ extension ContainerRuntime {
     /// Creates the shared folders that a container is the first to name, and adds their mounts.
     private func addingSharedFolders(to request: StartRequest) throws -> StartRequest {
         var request = request
-        for mount in request.setup.sharedFolders ?? [] {
+        for mount in request.setup.sharedFolders {
             guard request.id.isSafe, isDNSLabel(mount.name) else { throw SystemError("name", mount.name, code: EINVAL) }
             let path = "\(sharedFolders(of: request.id.main))/\(mount.name)"
             if !FileSystem.exists(path) {

@@ -19,7 +19,7 @@ extension ClusterState {
             // The names are sent at the assignment, so that they resolve from the container's first moment.
             if job.specification.network != nil { owners.insert(job.submitter) }
             if let placed = job.placedAddress { hosted.append(placed) }
-            if job.specification.isIsolated || job.loginPorts != nil { accounts.insert(job.shareAccount) }
+            if job.specification.isIsolated || !job.loginPorts.isEmpty { accounts.insert(job.shareAccount) }
             if job.instance != nil { topics.insert(.proxies) }
             if let name = job.specification.function?.service { topics.insert(.service(name, of: job.submitter)) }
         }

@@ -23,7 +23,7 @@ package struct ConnectionQuery: StateQuery {
 
     /// Collects the addresses from the full state.
     package func answer(in state: ClusterState, for node: NodeID) -> Answer {
-        let reported = state.network.attachments.flatMap { [$0.report.underlay] + ($0.report.publicAddresses ?? []) }
+        let reported = state.network.attachments.flatMap { [$0.report.underlay] + $0.report.publicAddresses }
         let containers = state.reachableAddresses(for: PeerGroup(account: account, user: user))
         return Answer(
             nodes: AddressBlock.blocks(of: reported + state.nodes.compactMap(\.numericAddress)),
@@ -47,7 +47,7 @@ extension ClusterState {
     func mayReachContainer(at address: IPv4Address, for owner: PeerGroup) -> Bool {
         if networkView[NetworkKey(.bridged(owner.account), address)] != nil { return true }
         if let container = networkView[NetworkKey(.party(.account(owner.account)), address)]?.container {
-            return owner.includes(container) || container.loginPorts == nil && sharesWork(in: owner.account)
+            return owner.includes(container) || container.loginPorts.isEmpty && sharesWork(in: owner.account)
         }
         return reachableAddresses(for: owner).contains(address)
     }
@@ -61,7 +61,7 @@ extension ClusterState {
         func isOpen(_ job: JobRecord) -> Bool {
             guard job.shareAccount == owner.account else { return false }
             if owner.user == nil || owner.user == job.submitter || job.address?.isRouted == false { return true }
-            return isShared && job.loginPorts == nil
+            return isShared && job.loginPorts.isEmpty
         }
         return jobs(in: .withOwnAddress).filter(isOpen).compactMap { $0.address?.address }
             + jobs(in: .services).filter(isOpen).compactMap(assignedAddress)

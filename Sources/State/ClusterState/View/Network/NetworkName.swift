@@ -46,7 +46,7 @@ package struct NetworkName: Sendable, Codable, Hashable {
         isRouted = instance?.address?.isRouted ?? false
         isIsolated = (instance ?? service).specification.isIsolated
         stack = service.specification.stack
-        aliases = service.specification.service?.aliases
+        aliases = service.specification.service?.aliases.nilIfEmpty
     }
 
     /// An instance's entry under `NAME.instances`.

@@ -80,7 +80,7 @@ package struct ServiceEndpoints: Sendable, Codable, Equatable {
                 port: job.specification.service?.port ?? service.settings.port,
                 isServing: job.isServing,
                 isStopping: job.state == .stopping,
-                isFrozen: [.prepared, .handedOver].contains(job.migration?.phase),
+                isFrozen: [.prepared, .handedOver].contains(job.migrations.current?.phase),
                 isRetiring: job.instance?.retirement != nil && job.state.mayHaveContainer,
                 routes: (job.specification.service?.routes).flatMap { $0 == routes ? nil : $0 }
             )

@@ -23,7 +23,7 @@ extension SystemContainerHost: FileHost {
                 prefix: job.specification.outputPrefix,
                 withholding: job.secretPaths,
                 to: target,
-                staging: job.specification.files.stageOut,
+                staging: job.specification.files.stageOut.nilIfEmpty,
                 holdsLinks: !job.specification.files.goesToObjectStorage
             )
             plan.makeStorable(target)
@@ -54,5 +54,5 @@ extension SystemContainerHost: FileHost {
 
 extension JobRecord {
     /// Where the job's container has its secrets, which no output may contain.
-    var secretPaths: [String] { (specification.files.secrets ?? []).compactMap(\.target) }
+    var secretPaths: [String] { specification.files.secrets.compactMap(\.target) }
 }

@@ -40,7 +40,7 @@ extension SystemContainerHost {
     }
 
     func sharedFiles(of job: JobID, _ specification: JobSpecification) async throws -> [ContainerFile] {
-        specification.files.inputs == nil ? [] : try await supplier.sharedFiles(of: job)
+        specification.files.inputs.isEmpty ? [] : try await supplier.sharedFiles(of: job)
     }
 
     func datasetMounts(of job: JobID, _ specification: JobSpecification) async throws -> [SuppliedMount] {
@@ -132,9 +132,9 @@ extension SystemContainerHost {
             case .dataset:
                 let missing = Set(report.missingPaths)
                 let lacksFiles =
-                    output.requiredPaths?.contains(where: missing.contains) == true || !report.omissions.isEmpty
+                    output.requiredPaths.contains(where: missing.contains) || !report.omissions.isEmpty
                 let isEmpty = try FileSystem.list(folder, limit: 1).isEmpty
-                report.isWithheld = output.isAlwaysStored == true ? isEmpty : lacksFiles
+                report.isWithheld = output.isAlwaysStored ? isEmpty : lacksFiles
                 if report.isWithheld { break }
                 guard !isEmpty else {
                     throw ContainerError(.settingInvalid, "Files of `output.paths` are missing.", remedy: "")

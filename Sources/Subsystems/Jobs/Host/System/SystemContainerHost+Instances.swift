@@ -29,7 +29,7 @@ extension SystemContainerHost: InstanceHost {
                 port: port,
                 path: path,
                 timeout: check.timeout,
-                headers: check.headers ?? [],
+                headers: check.headers,
                 explainsRefusal: explains
             )
             // Probe from inside the namespace, so that no firewall rule can fail the check.

@@ -22,13 +22,13 @@ extension SystemContainerHost {
         let mirrored = mirrorFolder(of: key, for: job)
         let staging = nodeFiles.outputFolder(of: key) + "/.files"
         let specification = job.specification
-        let hasCopies = !job.state.isFinal && specification.datasets?.contains { $0.isCopy == true } == true
+        let hasCopies = !job.state.isFinal && specification.datasets?.contains { $0.isCopy } == true
         // Without the originals, unchanged files are kept too.
         let inputs = hasCopies ? (try? await datasets.datasetCopies(of: key.job)) ?? [] : []
         // A template may have been filled in with a secret, and an inline text is encrypted in the state.
         let secrets =
-            (specification.files.secrets ?? []).compactMap(\.target)
-            + (specification.files.inputs ?? []).filter { if case .text = $0.source { true } else { $0.isTemplate } }
+            specification.files.secrets.compactMap(\.target)
+            + specification.files.inputs.filter { if case .text = $0.source { true } else { $0.isTemplate } }
             .map(\.target)
         var description = WireKeptOutput(describing: key, of: job, id: KeptOutputs.id(ofFilesOf: key))
         description.datasets = ((job.datasets?.inputs ?? []) + (job.datasets?.outputs ?? [])).map(\.description)

@@ -94,7 +94,7 @@ extension SystemContainerHost {
         if case .iterations(let count, _, _, _) = job.specification.objective,
             try await runtime.exit(of: id(key)).cause == .code(0)
         {
-            let completedCount = job.completedIterations + 1
+            let completedCount = job.progress.completedIterations + 1
             if completedCount < count {
                 try await tryOnThread { try streams.link(to: .afterIterations(completedCount, in: logs)) }
             }
@@ -102,7 +102,7 @@ extension SystemContainerHost {
             for old in self.streams(of: key.job, afterIterations: completedCount - 2) { try old.remove() }
         }
         if streams.isComplete { return nil }
-        let migrationCause = job.completedIterations > 0 ? "earlier iterations ran on another node, " : ""
+        let migrationCause = job.progress.completedIterations > 0 ? "earlier iterations ran on another node, " : ""
         return "\(incomplete)\(migrationCause)\(causes). \(remedy)"
     }
 

@@ -1,25 +1,20 @@
 package import AccessRules
 package import JobModel
-import ShareRules
 package import UserRules
 
 /// Everything that the cluster knows about one job: its specification, its state and its progress.
 ///
 /// Records change only through `ClusterState.apply(_:)`. An agent's next step follows from the record alone (`task`),
 /// so an agent that is killed at any moment can read the record again and continue.
-package struct JobRecord: Sendable, Codable, Equatable {
+package struct JobRecord: Sendable, Equatable {
     package internal(set) var id: JobID
     /// The job's number, from 1 in the order of submission.
-    ///
-    /// Stored since state format 10.
     package internal(set) var number: Int?
     /// The submitted specification.
     ///
     /// Its environment values are empty once there is a ``sealedEnvironment``.
     package internal(set) var specification: JobSpecification
     /// The encrypted values of the environment; nil for a job without variables.
-    ///
-    /// Stored since state format 8.
     @BoxedOptional package internal(set) var sealedEnvironment: SealedEnvironment?
     package let submitter: UserID
     package internal(set) var submitted: Timestamp
@@ -30,8 +25,6 @@ package struct JobRecord: Sendable, Codable, Equatable {
     /// The Unix user as whom the job accesses paths on a node; nil if it uses none or is unrestricted.
     @BoxedOptional package internal(set) var account: UnixUser?
     /// The key with which the job's containers act as its owner.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package internal(set) var token: UserKey?
     /// The job's relations to other jobs; nil for a standalone job.
     @BoxedOptional package internal(set) var flow: Flow?
@@ -43,8 +36,6 @@ package struct JobRecord: Sendable, Codable, Equatable {
         didSet { reportedWait = nil }
     }
     /// The wait reason that ``message`` describes, if the scheduler or a node has reported it.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package internal(set) var reportedWait: Reason?
 
     /// The node that runs the job, or ran it last.
@@ -61,167 +52,24 @@ package struct JobRecord: Sendable, Codable, Equatable {
     package internal(set) var ended: Timestamp?
     package internal(set) var lastExit: ContainerExit?
 
-    /// CPU time that counts as progress.
-    package internal(set) var ledger = CPULedger()
-    /// CPU time that was used but whose work was lost when the job fell back to a checkpoint or to its beginning.
-    package internal(set) var lost: Duration = .zero
-    /// The progress that the job has reported; nil before its first report, and after that work was lost.
-    ///
-    /// Stored since state format 11.
-    @BoxedOptional package internal(set) var reportedProgress: ReportedProgress?
-    /// The peak resource usage over all of the job's containers or, for an array or a gang, all its tasks or members.
-    ///
-    /// Stored since state format 11.
-    @BoxedOptional package internal(set) var peakUsage: PeakUsage?
-    /// The vCPUs that the job is guaranteed under contention.
-    package internal(set) var allocation: VCPUCount = .zero
-    /// The allocation that `job resize` has set, which overrides the scheduling policy until a user unpins it.
-    package internal(set) var pinnedAllocation: VCPUCount?
-    /// Set by `job resize` and by memory growth: overrides the specification's limits.
-    package internal(set) var limits = LimitOverride()
-    /// Set while the job's container waits for more memory.
-    ///
-    /// Stored since state format 11.
-    @BoxedOptional package internal(set) var memoryShortage: MemoryShortage?
-
-    /// The number of iterations that an iterative job has completed, or the number of completed steps.
-    package internal(set) var completedIterations = 0
-    /// The steps that have begun in the current attempt.
-    ///
-    /// Stored since state format 11.
-    package internal(set) var stepRuns: [StepRun]?
-    /// The newest measured iterations, oldest first; at most `JobRecord.measuredIterationLimit`.
-    package internal(set) var measuredIterations: [IterationMeasurement] = []
-    /// The CPU time at the start of the current iteration, to which a failed iteration is rolled back.
-    package internal(set) var iterationBase: Duration = .zero
-
-    /// The retries after failures of the program, over the whole life of the job.
-    ///
-    /// This is at most `retries.limit`. Lost containers are not counted.
-    package internal(set) var retriesUsed = 0
-    /// Nil for most jobs that have started only once.
-    ///
-    /// Stored since state format 12.
-    @BoxedOptional var starts: StartCounts?
-    /// ``crashLoopCount`` under its stored name.
-    var quickLosses = 0
-    /// The number of consecutive containers that were lost soon after their start.
-    package internal(set) var crashLoopCount: Int {
-        get { quickLosses }
-        set { quickLosses = newValue }
-    }
-    /// A queued job is not started before this.
-    package internal(set) var notBefore: Timestamp?
-
-    /// The job that this one waits for, because both write to a volume that allows only one writer.
-    ///
-    /// Stored since state format 11.
-    @BoxedOptional package internal(set) var awaitedWriter: JobID?
-    /// Set while the job is held, which keeps it from starting.
-    @BoxedOptional package internal(set) var hold: HoldRecord?
-    /// Set while the job is paused.
-    @BoxedOptional package internal(set) var pause: HoldRecord?
-    /// Set while the job's owner is not allowed to run it.
-    ///
-    /// Stored since state format 11.
-    package internal(set) var lock: AccessLock?
-    /// When an administrator released the job although its owner was revoked.
-    @BoxedOptional package internal(set) var readmitted: Timestamp?
-    /// The container that its node has frozen for a pause or a lock.
-    package internal(set) var frozen: Incarnation?
-    /// Set while the job must be frozen because it can write a volume that is over its quota.
-    ///
-    /// Stored since state format 12.
-    @BoxedOptional package internal(set) var fullVolume: FullVolume?
-    /// The job's run time; nil before its first start.
-    ///
-    /// Stored since state format 9.
-    var clock: RunClock?
-    /// The resources that are currently charged to the job's account.
-    var charged: Amounts?
-    /// The starting point of the job's next usage record; nil means the start of its container.
-    @BoxedOptional var meter: UsageMeter?
     /// The request that the agent has still to carry out, which survives a crash of the agent.
     @BoxedOptional package internal(set) var request: PendingRequest?
-    /// The checkpoint that is being taken, while the state is `checkpointing`.
-    @BoxedOptional package internal(set) var openCheckpoint: OpenCheckpoint?
-    /// Whether a member of a gang (multi-node job) waits for the others, while it is `checkpointing` or `restoring`.
-    package internal(set) var barrier: GangBarrier?
-    /// The checkpoint that the next start restores; with nil, the job starts from the beginning.
-    package internal(set) var resumption: Resumption?
-    /// Checkpoints that exist or are about to be deleted, by rising generation.
-    package internal(set) var catalog: [CatalogEntry] = []
-    /// The generations that failed to restore since the job last ran, which the search for a fallback skips.
-    package internal(set) var failedRestores: [CheckpointGeneration] = []
-    /// ``restoreRetry`` under its stored name.
-    @BoxedOptional var restoreObstacle: RestoreRetry?
-    /// The retry state while an external problem blocks the job's restore or restart.
-    package internal(set) var restoreRetry: RestoreRetry? {
-        get { restoreObstacle }
-        set { restoreObstacle = newValue }
-    }
-    /// When the last checkpoint succeeded or failed; the interval of periodic checkpoints counts from this time.
-    package internal(set) var lastCheckpointAttempt: Timestamp?
-    /// The number of consecutive failed checkpoints of the current container; nil means none.
-    package internal(set) var failedCheckpoints: Int?
-    /// Whether the objective was reached in time; nil while that is undecided.
-    package internal(set) var metDeadline: Bool?
-    /// The live migration that is in progress.
-    @BoxedOptional package internal(set) var migration: Migration?
-    /// The measurements of the latest successful migration.
-    @BoxedOptional package internal(set) var lastMove: MeasuredMigration?
-    /// The number of the latest migration; nil before the first.
-    package internal(set) var lastMigration: UInt64?
-    /// The failed migrations of the current container.
-    @BoxedOptional package internal(set) var failedMigrations: FailedMigrations?
-    /// The highest incarnation that a failed migration used, so that the number is not reused.
-    package internal(set) var lastIncarnation: Incarnation?
-    /// The newest generation that was ever begun; a generation is never used again.
-    package internal(set) var lastGeneration = CheckpointGeneration(rawValue: 0)
     /// The job's own IP address, which it keeps from its first start to its end.
     package internal(set) var address: IPv4Prefix?
-    /// The address that an ended job had, while it keeps a checkpoint.
-    ///
-    /// Stored since state format 12.
-    @BoxedOptional var formerAddress: IPv4Prefix?
-    /// The notifications about the job's latest end that were sent or given up.
-    var settledNotifications: [JobNotification]?
-    /// A warning that has not been mailed yet.
-    ///
-    /// Stored since state format 10.
-    @BoxedOptional var owedWarning: JobNotification?
-    /// A message that says why the current container's output was not stored, and where it is kept instead.
-    var keptOutput: String?
-    /// True from when a node has kept the job's files until the job ends; stored since state format 12.
-    var hasKeptFiles: Bool?
-    /// A warning that the stored output is incomplete.
-    ///
-    /// A parent has the latest such warning of its children.
-    @BoxedOptional package internal(set) var outputWarning: String?
-    /// Warnings that the job's files may differ from those of an undisturbed run, oldest first.
-    ///
-    /// They stay until the job ends, and a parent collects its children's warnings. Stored since state format 11.
-    package internal(set) var fileWarnings: [String]?
-    /// What is known against the job's result; a member has the doubts of its gang.
-    ///
-    /// Stored since state format 12.
-    @BoxedOptional package internal(set) var doubts: JobDoubts?
-    /// When the first OOM kill of this run was reported, if the job has `failOnOOM`.
-    ///
-    /// A cgroup's count of kills does not survive a migration or a restore. Stored since state format 11.
-    package internal(set) var oomKillReported: Timestamp?
     /// For a job that an external batch system such as Slurm runs (a mirrored job), its latest status there.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package internal(set) var mirror: MirrorStatus?
     /// The job's dataset versions; nil if it uses none or is not pinned yet.
-    ///
-    /// Stored since state format 10.
     @BoxedOptional package internal(set) var datasets: JobDatasets?
-    /// Set for a placed job that uses a remote GPU, and for its server.
-    ///
-    /// Stored since state format 11.
-    @BoxedOptional package internal(set) var remoteGPU: RemoteGPULink?
+
+    package internal(set) var progress = JobProgress()
+    package internal(set) var resources = JobResources()
+    package internal(set) var attempts = JobAttempts()
+    package internal(set) var blockers = JobBlockers()
+    var accounting = JobAccounting()
+    package internal(set) var checkpoints = JobCheckpoints()
+    package internal(set) var migrations = JobMigrations()
+    package internal(set) var result = JobResultStatus()
+    var notifications = JobNotifications()
 
     package init(_ submission: Submission) {
         id = submission.id
@@ -254,9 +102,9 @@ package struct JobRecord: Sendable, Codable, Equatable {
 extension JobRecord {
     /// The number of recent iteration measurements that a record keeps.
     package static let measuredIterationLimit = 64
-    /// A container that is lost within this time of its start counts in ``crashLoopCount``.
+    /// A container that is lost within this time of its start counts in ``JobAttempts/crashLoopCount``.
     package static let crashLoopWindow: Duration = .seconds(60)
-    /// A job fails instead of restarting once ``crashLoopCount`` exceeds this limit.
+    /// A job fails instead of restarting once ``JobAttempts/crashLoopCount`` exceeds this limit.
     package static let crashLoopLimit = 10
 
     /// When the job must be done; nil without an objective.
@@ -272,7 +120,7 @@ extension JobRecord {
         // The end time overrides `metDeadline`, because a job may get its declared CPU time before the deadline and
         // still end late.
         if let ended, state != .cancelled, ended > deadline || state == .completed { return ended <= deadline }
-        return metDeadline ?? (state == .failed ? false : nil)
+        return progress.metDeadline ?? (state == .failed ? false : nil)
     }
 
     /// How often the job runs its command.
@@ -289,42 +137,36 @@ extension JobRecord {
     /// The effective memory limit; nil means none.
     package var memoryLimit: ByteCount? {
         // A queue may give a mirrored job a default limit, but the job uses none of its node's memory.
-        specification.execution.usesClusterResources ? limits.memory ?? specification.resources.memory : nil
+        specification.execution.usesClusterResources ? resources.limits.memory ?? specification.resources.memory : nil
     }
 
     /// The effective hard CPU limit; nil means none.
     package var cpuLimit: VCPUCount? {
-        switch limits.cpu {
+        switch resources.limits.cpu {
         case .asSpecified: specification.resources.cpuLimit
         case .none: nil
         case .limit(let limit): limit
         }
     }
 
-    /// Complete checkpoints that can be restored, oldest first.
-    package var goodCheckpoints: [CatalogEntry] { catalog.filter { $0.state == .complete } }
-
     /// Whether a checkpoint must be kept even if disk space is short.
     ///
     /// The newest complete checkpoint and the newest replicated checkpoint are needed. So is a checkpoint that the job
     /// is about to restore, or that is being copied.
     package func isNeeded(_ entry: CatalogEntry) -> Bool {
-        entry.generation == newestGoodCheckpoint?.generation || entry.generation == newestSafeCheckpoint?.generation
-            || entry.generation == resumption?.generation || !entry.wantedCopies.isEmpty
+        entry.generation == checkpoints.newestGood?.generation || entry.generation == newestSafeCheckpoint?.generation
+            || entry.generation == checkpoints.resumption?.generation || !entry.wantedCopies.isEmpty
     }
 
     /// The newest complete checkpoint that would survive the loss of its node.
     package var newestSafeCheckpoint: CatalogEntry? {
         let replicas = specification.checkpoint.replicas
-        return catalog.last { $0.state == .complete && $0.isSafe(replicas: replicas) }
+        return checkpoints.catalog.last { $0.state == .complete && $0.isSafe(replicas: replicas) }
     }
-
-    /// The newest complete checkpoint.
-    package var newestGoodCheckpoint: CatalogEntry? { catalog.last { $0.state == .complete } }
 
     /// The catalog's entry of a generation.
     package func checkpoint(_ generation: CheckpointGeneration) -> CatalogEntry? {
-        catalog.first { $0.generation == generation }
+        checkpoints.catalog.first { $0.generation == generation }
     }
 
     /// When the next periodic checkpoint is due; nil if the job takes none now.
@@ -338,13 +180,13 @@ extension JobRecord {
         else {
             return nil
         }
-        let last = [started, lastCheckpointAttempt].compactMap { $0 }.filter { $0 <= now }.max()
+        let last = [started, checkpoints.lastAttempt].compactMap { $0 }.filter { $0 <= now }.max()
         return last.map { $0 + checkpointBackoff(interval) } ?? now
     }
 
     private func checkpointBackoff(_ interval: Duration) -> Duration {
         let bound = max(interval, Self.maximumCheckpointBackoff)
-        return Backoff(first: interval, maximum: bound).delay(attempt: (failedCheckpoints ?? 0) + 1)
+        return Backoff(first: interval, maximum: bound).delay(attempt: (checkpoints.failures ?? 0) + 1)
     }
 
     /// Whether the job can be evicted from its node with a final checkpoint now.
@@ -353,10 +195,12 @@ extension JobRecord {
     package func canEvictWithCheckpoint(at now: Timestamp) -> Bool {
         // A checkpoint would interrupt an instance's open requests, so its service replaces it instead.
         guard !isReplaceable, instance?.retirement == nil, !specification.isRemoteCall else { return false }
-        guard state == .running, request == nil, migration == nil, specification.checkpoint.recovery == .restore else {
+        guard state == .running, request == nil, migrations.current == nil,
+            specification.checkpoint.recovery == .restore
+        else {
             return false
         }
-        guard let failures = failedCheckpoints, failures > 0, let last = lastCheckpointAttempt, last <= now else {
+        guard let failures = checkpoints.failures, failures > 0, let last = checkpoints.lastAttempt, last <= now else {
             return true
         }
         return now >= last + checkpointBackoff(.seconds(10))
@@ -370,9 +214,10 @@ extension JobRecord {
         switch state {
         case _ where !role.runsOnNode: .none
         case .queued where isGated: .none
-        case .queued: .wait(until: notBefore)
+        case .queued: .wait(until: attempts.notBefore)
         case .starting: .start(incarnation)
-        case .restoring: resumption.map { .restore(incarnation, from: $0.generation) } ?? .start(incarnation)
+        case .restoring:
+            checkpoints.resumption.map { .restore(incarnation, from: $0.generation) } ?? .start(incarnation)
         case .running:
             if case .checkpoint(let stops, _, _, _) = request, role.hasOwnLifecycle {
                 .checkpoint(incarnation, stops: stops)

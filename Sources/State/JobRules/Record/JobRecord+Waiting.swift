@@ -12,14 +12,16 @@ extension JobRecord {
             return Reason(open.isUnsatisfiable ? .dependencyFailed : .dependency, job: open.job)
         }
         if isThrottled { return specification.stack == nil ? Reason(.throttled, job: parent) : Reason(.dependency) }
-        if let notBefore, notBefore == specification.notBefore, firstStarted == nil, reportedWait == nil {
+        if let notBefore = attempts.notBefore, notBefore == specification.notBefore, firstStarted == nil,
+            reportedWait == nil
+        {
             return Reason(.notBefore, numbers: ["startUnixSeconds": notBefore.seconds])
         }
         if !role.isRunnable { return nil }
         if let reportedWait { return reportedWait }
         if LegacyMessages.awaitsCompatibleNode(message) { return Reason(.noCompatibleNode) }
-        if let notBefore {
-            return Reason(restoreRetry?.code ?? .backoff, numbers: ["retryUnixSeconds": notBefore.seconds])
+        if let notBefore = attempts.notBefore {
+            return Reason(checkpoints.restoreRetry?.code ?? .backoff, numbers: ["retryUnixSeconds": notBefore.seconds])
         }
         return Reason(awaitsMachine ? .machineForDeadline : .queued, node: assignedNode)
     }

@@ -16,14 +16,14 @@ struct StartCounts: Sendable, Codable, Equatable {
 extension JobRecord {
     /// Identifies the attempt in the job's file journal.
     package var attemptName: String {
-        let requeues = starts?.requeues ?? 0
-        return "\(submitted.rawValue).\(retriesOnKeptFiles).\(completedIterations)"
+        let requeues = attempts.starts?.requeues ?? 0
+        return "\(submitted.rawValue).\(retriesOnKeptFiles).\(progress.completedIterations)"
             + (requeues > 0 ? ".\(requeues)" : "")
     }
 
     /// Whether a start from the beginning repeats an attempt that may have run.
     package var wasInterrupted: Bool {
-        if let started = starts?.startedAttempt { return started == attempt }
+        if let started = attempts.starts?.startedAttempt { return started == attempt }
         return firstStarted != nil && (attempt == 0 || lastExit.map(ExitDiagnosis.isLoss) == true)
     }
 
@@ -32,12 +32,14 @@ extension JobRecord {
         guard firstStarted != nil, specification.kind == .batch, specification.steps == nil,
             !specification.type.servesRequests
         else { return 0 }
-        return (starts?.restarts ?? 0) + (incarnationStarted == nil ? 1 : 0)
+        return (attempts.starts?.restarts ?? 0) + (incarnationStarted == nil ? 1 : 0)
     }
 
-    fileprivate var attempt: Int { retriesOnKeptFiles + completedIterations + (starts?.requeues ?? 0) }
+    fileprivate var attempt: Int {
+        retriesOnKeptFiles + progress.completedIterations + (attempts.starts?.requeues ?? 0)
+    }
 
-    private var retriesOnKeptFiles: Int { specification.rollsBackRetries ? 0 : retriesUsed }
+    private var retriesOnKeptFiles: Int { specification.rollsBackRetries ? 0 : attempts.retriesUsed }
 }
 
 extension JobChange {
@@ -46,27 +48,28 @@ extension JobChange {
         // The first start of most jobs is their only one, and `firstStarted` records it.
         guard record.firstStarted != nil || record.attempt > 0 else { return }
         markAttemptAsRun()
-        guard has(.startCounts), record.resumption == nil, case let count = record.restartCount, count > 0 else {
+        guard has(.startCounts), record.checkpoints.resumption == nil, case let count = record.restartCount, count > 0
+        else {
             return
         }
-        record.starts = record.starts ?? StartCounts()
-        record.starts?.restarts = count
+        record.attempts.starts = record.attempts.starts ?? StartCounts()
+        record.attempts.starts?.restarts = count
     }
 
     /// Records that the attempt may have changed files, also if its node was lost before it could report the start.
     mutating func markAttemptAsRun() {
         guard has(.startCounts), record.specification.comparesFiles, record.role != .member else { return }
-        var starts = record.starts ?? StartCounts()
+        var starts = record.attempts.starts ?? StartCounts()
         starts.startedAttempt = record.attempt
-        record.starts = starts
+        record.attempts.starts = starts
     }
 
     /// Restarts the job from the beginning as a new attempt, which finds the files as they are.
     mutating func requestRequeue(by user: UserID) throws(Refusal) {
-        var starts = record.starts ?? StartCounts()
+        var starts = record.attempts.starts ?? StartCounts()
         starts.startedAttempt = record.attempt
         starts.requeues += 1
         try requestRestore(.beginning, by: user)
-        record.starts = starts
+        record.attempts.starts = starts
     }
 }

@@ -11,8 +11,8 @@ extension JobRecord {
         record.state = state
         record.node = node
         record.incarnation = incarnation
-        record.migration = migration
-        record.catalog = catalog
+        record.migrations.current = migrations.current
+        record.checkpoints.catalog = checkpoints.catalog
         // An empty list still makes the worker have grants checked.
         if specification.usesDatasets || datasets != nil { record.specification.datasets = [] }
         if let lease {
