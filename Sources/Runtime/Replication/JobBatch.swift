@@ -4,7 +4,7 @@ import Storage
 
 /// The jobs in one part of a snapshot, with each distinct specification stored once.
 ///
-/// The tasks of an array, the calls of a function and the jobs of a script differ only in their names.
+/// The specifications of many jobs, such as the tasks of an array, differ only in their names.
 struct JobBatch: Sendable {
     var jobs: [JobRecord]
 }

@@ -13,7 +13,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
     ///
     /// They are kept independently of the node's record.
     private var labels: [String: [Label]] = [:]
-    /// Nil while there are no licences.
+    /// The software licences; nil while there are none.
     private var licenceTable: LicenceTable?
     /// The exercises and lessons of accounts, sorted by account.
     @OmitEmpty package internal(set) var courses: [Course] = []

@@ -33,7 +33,9 @@ struct ArchiveTable: JobArchive {
         CREATE TABLE IF NOT EXISTS archiveSettled (first INTEGER PRIMARY KEY, beyond INTEGER NOT NULL);
         """
 
-    /// A job's owner; the last release, to which a node can go back during an upgrade, fails on a further column.
+    /// The SQL expression for a job's owner.
+    ///
+    /// It is not a column, because a node can be rolled back to the last release, which cannot write a wider table.
     private static let owner = "json_extract(CAST(record AS TEXT), '$.submitter')"
 
     static func write(_ batch: StateBatch, to database: Database) throws {

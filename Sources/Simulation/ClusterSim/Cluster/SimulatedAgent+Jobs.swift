@@ -129,7 +129,7 @@ extension SimulatedAgent {
         case .start, .restore:
             guard job.node == node else { return }
             if let ownContainer {
-                // Output is stored for a job that is known to run.
+                // Report the start first, because output is stored only for a running job.
                 let hasOutput = ownContainer.exit?.isSuccess == true && job.specification.outputDataset != nil
                 if ownContainer.phase == .running || hasOutput {
                     propose(

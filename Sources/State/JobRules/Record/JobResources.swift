@@ -1,6 +1,6 @@
 package import JobModel
 
-/// What a job may use now and has used, where that differs from its specification.
+/// A job's current allocation and limits, and its peak usage.
 package struct JobResources: Sendable, Codable, Equatable {
     /// The vCPUs that the job is guaranteed under contention.
     package internal(set) var allocation: VCPUCount = .zero
