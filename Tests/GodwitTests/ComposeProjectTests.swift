@@ -29,11 +29,13 @@ struct ComposeProjectTests {
             #expect(left.command + left.arguments == right.command + right.arguments, place)
             #expect(left.environment == right.environment && left.volumes == right.volumes, place)
             #expect(left.image == right.image && left.service == right.service, place)
+            #expect(left.files.inputs == right.files.inputs, place)
         }
     }
 
     @Test(arguments: [
         ("override", "compose.yaml", [:]), ("tags", "docker-compose.yml", [:]), ("listed", "compose.yaml", [:]),
+        ("extends", "compose.yaml", [:]), ("include", "compose.yaml", [:]),
         ("variables", "compose.yaml", ["COMPOSE_ENV_FILES": "first.env,second.env"]),
     ])
     func aFolderEqualsItsConfiguration(sample: String, file: String, variables: [String: String]) async throws {
@@ -56,6 +58,20 @@ struct ComposeProjectTests {
             try folder.write("compose.yaml", "services: {a: {image: b}}")
         )
         #expect(run.status != .success && run.diagnostics.contains("compose.override.yaml: line 3"))
+    }
+
+    @Test(arguments: [
+        ("include: [compose.yaml, compose.yaml]", "compose.yaml is in a cycle"),
+        ("include: [absent/compose.yaml]", "absent/compose.yaml: there is no such file"),
+        ("include: ['oci://example.org/shop']", "only files on your machine"),
+        ("services: {a: {extends: b}, b: {extends: a}}", "'b' is in a cycle"),
+        ("services: {a: {extends: {file: compose.yaml, service: b}}}", "has no service 'b'"),
+    ])
+    func aBrokenReferenceIsRefused(file: String, cause: String) async throws {
+        let folder = try TemporaryFolder()
+        let run = await execute("job", "convert", "--service", try folder.write("compose.yaml", file))
+        let message = run.diagnostics.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        #expect(run.status != .success && message.contains(cause), "\(message)")
     }
 
     @Test(arguments: [("DB_NAME", false), ("DB_PASSWORD", true)])

@@ -74,6 +74,8 @@ enum ComposeMerge {
             let numbers = ["host_ip", "published", "target"].compactMap { element[$0]?.scalar }.joined(separator: ":")
             let text = element.scalar ?? "\(numbers)/\(element["protocol"]?.scalar ?? "tcp")"
             return text.replacing("/tcp", with: "")
+        // The same relative path is another file in another folder.
+        case "env_file": return element.scalar.map { "\(ComposeScope.index(at: element.position)) \($0)" }
         default: return element.scalar
         }
     }

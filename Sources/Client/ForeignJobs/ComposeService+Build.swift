@@ -22,11 +22,8 @@ extension ComposeService {
         }
         guard let build = builder?["build"] else { return }
         let isShort = build.node.scalar != nil
-        let context = (isShort ? build : build["context"]).flatMap(text) ?? "."
-        let isRemote = GitSource.isURL(context)
-        // Without the dot, a name with @ could be taken for a dataset.
-        let source = isRemote || context.first.map("./~".contains) == true ? context : "./" + context
-        var pairs = [("build", DocumentNode.text(source, at: build.position))]
+        let context = context(isShort ? build : build["context"], of: build)
+        var pairs = [("build", DocumentNode.text(context, at: build.position))]
         for (key, ownKey) in isShort ? [] : [("dockerfile", "file"), ("target", "target")] {
             guard let field = build[key], let value = text(field), !value.isEmpty else { continue }
             pairs.append((ownKey, .text(value, at: field.position)))
@@ -51,6 +48,20 @@ extension ComposeService {
         if builder === service {
             service["image"]?.remark(nil, "the image is built, and is not pushed under this name")
         }
+    }
+
+    /// The address or folder of a build, as the submitted file would name it.
+    private func context(_ field: Field?, of build: Field) -> String {
+        let written = field.flatMap(text) ?? "."
+        guard !GitSource.isURL(written), written.first.map("/~".contains) != true else { return written }
+        let scope = draft.composeScope(at: (field ?? build).position)
+        let path = absolute(written, from: field == nil ? scope.projectFolder : scope.folder)
+        let top = draft.composeScope(at: .wholeFile).folder.split(separator: "/")
+        let names = path.split(separator: "/")
+        let shared = zip(top, names).prefix(while: ==).count
+        // Without the dot, a name with @ could be taken for a dataset.
+        let start: [Substring] = shared == top.count ? ["."] : Array(repeating: "..", count: top.count - shared)
+        return (start + names[shared...]).joined(separator: "/")
     }
 
     /// The entry of `image.secrets` for one of `build.secrets`; a build takes only stored secrets.

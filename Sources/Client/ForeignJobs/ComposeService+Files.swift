@@ -4,6 +4,8 @@ import JobModel
 extension ComposeService {
     func readFiles(of service: Field, root: Field) {
         for (key, folder) in [("secrets", "/run/secrets"), ("configs", "/")] {
+            // Another member of the stack may use the definitions.
+            if draft.isService, root.node["services"] != nil { root[key]?.markHandled() }
             for use in service[key]?.elements ?? [] {
                 guard let (target, definition) = definition(of: use, in: key, root: root),
                     let source = source(of: definition, isSecret: key == "secrets")
@@ -59,7 +61,7 @@ extension ComposeService {
         if let file = definition["file"], var path = text(file) {
             if path.hasPrefix("~/"), let home = draft.submitter.environment("HOME") { path = home + path.dropFirst() }
             guard !path.isEmpty else { return file.reportInvalid("a path") }
-            path = absolute(path, from: draft.submitter.fileFolder)
+            path = absolute(path, from: draft.composeScope(at: file.position).folder)
             if isSecret { return secret(in: path, named: definition.key, for: file) }
             file.remark(draft.isBesideFile(path) ? nil : .files, "\(path) is sent to the cluster")
             return .from(path)
@@ -67,7 +69,7 @@ extension ComposeService {
         if !isSecret, let content = definition["content"].flatMap(segments)?.text { return .text(content) }
         var name: String?
         if let field = definition["environment"], let written = text(field) {
-            if !isSecret, let value = variable(written) { return .text(value) }
+            if !isSecret, let value = variable(written, at: field.position) { return .text(value) }
             // The value of a secret stays out of the job.
             name = written
         } else if let external = definition["external"], external.node.scalar == nil || external.flag == true {

@@ -83,7 +83,7 @@ extension ComposeService {
             }
             path = home + written.dropFirst()
         }
-        let source = absolute(path, from: draft.submitter.fileFolder)
+        let source = absolute(path, from: draft.composeScope(at: field.position).folder)
         guard !source.hasSuffix("/docker.sock") else {
             let advice = draft.isService ? "; Traefik's labels become routes without Traefik itself" : ""
             return field.remark(

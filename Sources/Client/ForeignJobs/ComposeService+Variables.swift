@@ -16,11 +16,11 @@ extension ComposeService {
         NAME USER USERNAME DB DATABASE HOST HOSTNAME DOMAIN PORT DIR FOLDER LOCATION VERSION TAG IMAGE TZ UID GID
         """.fields
 
-    /// The value of a variable in the submitter's environment, or else in `.env`.
-    func variable(_ name: String) -> String? {
+    /// The value of a variable in the submitter's environment, or else in the `.env` of the file at `position`.
+    func variable(_ name: String, at position: SourcePosition = .wholeFile) -> String? {
         // Files use this variable to tell their copies apart, so it follows --stack.
         if name == "COMPOSE_PROJECT_NAME", let project = draft.project { return project.cut(at: "/").tail }
-        return draft.submitter.environment(name) ?? draft.fileVariables[name]
+        return draft.submitter.environment(name) ?? draft.composeScope(at: position).variables[name]
     }
 
     /// Expands a field whose value other users will see, and records which variables it exposes.
@@ -80,7 +80,7 @@ extension ComposeService {
         let name = String(rest.prefix(while: \.isIdentifierCharacter))
         rest = rest.dropFirst(name.count)
         guard !name.isEmpty else { return nil }
-        var value = variable(name) ?? origin.earlier[name]
+        var value = variable(name, at: origin.position) ?? origin.earlier[name]
         if !hasBraces || rest.first == "}" {
             if hasBraces { rest.removeFirst() }
             if value == nil, isUsed {
@@ -105,29 +105,45 @@ extension ComposeService {
 
     // MARK: Files
 
-    /// Reads the files of `COMPOSE_ENV_FILES`, or else `.env` beside the Compose file.
-    func readProjectVariables() {
-        let submitter = draft.submitter
-        var paths = (submitter.environment("COMPOSE_ENV_FILES") ?? "").split(separator: ",").prefix(16).map {
-            absolute(String($0), from: submitter.fileFolder)
+    /// Makes the project's scope, with the files of `COMPOSE_ENV_FILES`, or else `.env` beside the Compose file.
+    func readProjectVariables(in folder: String) {
+        let environment = draft.submitter.environment
+        var paths = (environment("COMPOSE_ENV_FILES") ?? "").split(separator: ",").map {
+            absolute(String($0), from: folder)
         }
+        if paths.isEmpty, !["1", "true"].contains(environment("COMPOSE_DISABLE_ENV_FILE")) {
+            paths = defaultEnvironmentFiles(in: folder)
+        }
+        draft.composeScopes = [ComposeScope(folder: folder, projectFolder: folder)]
+        let variables = variables(inFiles: paths, at: .wholeFile)
+        draft.composeScopes[0].variables = variables
+    }
+
+    /// `.env`, if the folder has that file.
+    func defaultEnvironmentFiles(in folder: String) -> [String] {
+        let path = absolute(".env", from: folder)
         // A folder named .env is a virtual environment of Python.
-        if paths.isEmpty, case let path = absolute(".env", from: submitter.fileFolder),
-            submitter.files.modificationStamp(path) != nil, !submitter.files.isFolder(path),
-            !["1", "true"].contains(submitter.environment("COMPOSE_DISABLE_ENV_FILE"))
-        {
-            paths = [path]
+        return draft.submitter.files.modificationStamp(path) == nil || draft.submitter.files.isFolder(path)
+            ? [] : [path]
+    }
+
+    /// The variables of files whose own references are read in the scope of `position`; a later file wins.
+    func variables(inFiles paths: [String], at position: SourcePosition) -> [String: String] {
+        var all: [String: String] = [:]
+        guard paths.count <= 16 else {
+            draft.refuse(position, "env_file", "at most 16 files of variables are read; merge some")
+            return all
         }
         for path in paths {
-            let name = path.parts(between: "/").last ?? path
-            guard let bytes = submitter.readFile(path) else {
-                return draft.refuse(.wholeFile, name, "the file cannot be read; check its permissions and its size")
+            let name = String(path.trimmingPrefix(draft.composeScope(at: .wholeFile).folder + "/"))
+            guard let bytes = draft.submitter.readFile(path) else {
+                draft.refuse(position, name, "the file cannot be read; check its permissions and its size")
+                break
             }
-            let origin = Origin(position: .wholeFile, line: 0, subject: name, earlier: draft.fileVariables)
-            draft.fileVariables = [:]
-            let values = variables(in: bytes, isRaw: false, origin)
-            draft.fileVariables = origin.earlier.merging(values) { $1 }
+            let origin = Origin(position: position, line: position.line, subject: name, earlier: all)
+            all.merge(variables(in: bytes, isRaw: false, origin)) { $1 }
         }
+        return all
     }
 
     func read(environmentFile field: Field) {
@@ -137,8 +153,9 @@ extension ComposeService {
         }
         let isRequired = isShortSyntax || field["required"]?.flag != false
         let isRaw = !isShortSyntax && field["format"]?.text == "raw"
-        guard let bytes = draft.submitter.readFile(absolute(path, from: draft.submitter.fileFolder)) else {
-            return field.remark(isRequired ? .files : nil, "the file cannot be read, so its variables are not set")
+        let file = absolute(path, from: draft.composeScope(at: field.position).folder)
+        guard let bytes = draft.submitter.readFile(file) else {
+            return field.remark(isRequired ? .files : nil, "\(file) cannot be read, so its variables are not set")
         }
         let origin = Origin(position: field.position, line: field.line, subject: field.path)
         for (name, value) in variables(in: bytes, isRaw: isRaw, origin) { draft.setVariable(name, value) }
@@ -153,7 +170,8 @@ extension ComposeService {
         }
         var result: [(String, String)] = []
         for entry in entries {
-            guard var value = entry.value ?? variable(entry.name), draft.countExpansion(value) else { continue }
+            guard var value = entry.value ?? variable(entry.name, at: origin.position), draft.countExpansion(value)
+            else { continue }
             if entry.isInterpolated {
                 var rest = value[...]
                 guard let expanded = interpolate(&rest, origin, depth: 0, isUsed: true) else {

@@ -20,7 +20,6 @@ struct ComposeService {
         UnsupportedKeys("networks network_mode", nil, RemarkText.network),
         UnsupportedKeys("domainname extra_hosts dns dns_search links external_links", .network, RemarkText.network),
         UnsupportedKeys("ports", .ports, RemarkText.ports),
-        UnsupportedKeys("extends include", .files, "other files are not read; copy their settings into this file"),
         UnsupportedKeys("volumes_from", .volumes, RemarkText.volumes),
         UnsupportedKeys("depends_on", .dependency, "the job waits for nothing, and no other service is started"),
         UnsupportedKeys("tty stdin_open", .unknown, "the program has no terminal and no input"),
@@ -102,7 +101,7 @@ struct ComposeService {
         (field.isList ? field.elements : field.entries).compactMap { entry in
             guard let text = segments(entry)?.text else { return nil }
             let (name, value) = field.isList ? text.cut(at: "=") : (entry.key, entry.node.isNull ? nil : text)
-            return (value ?? variable(name)).map { (name, $0) }
+            return (value ?? variable(name, at: entry.position)).map { (name, $0) }
         }
     }
 

@@ -90,9 +90,9 @@ extension Draft {
         // Version 1 of the format has the services at the top.
         let isFirstVersion =
             !root.pairs.isEmpty && root.pairs.allSatisfy { $0.value["image"] != nil || $0.value["build"] != nil }
-        if has("services") || isFirstVersion {
+        if has("services include") || isFirstVersion {
             let compose = ComposeService(draft: self)
-            compose.read(Field(compose.project(of: root, reader: reader), draft: self))
+            compose.read(Field(ComposeProject.whole(root, for: compose, reader: reader), draft: self))
             return .compose
         }
         if has("Job TaskGroups") {

@@ -74,8 +74,8 @@ final class Draft {
     var startDependencies: Set<String> = []
     /// The names of the file's steps.
     var stepNames: Set<String> = []
-    /// The variables of the file `.env` beside a Compose file.
-    var fileVariables: [String: String] = [:]
+    /// The first is that of the submitted Compose file.
+    var composeScopes: [ComposeScope] = []
     private var values: [(path: String, node: DocumentNode)] = []
     private var hasDefaultRetries = false
     private var expansionBytes = 0

@@ -87,7 +87,7 @@ extension Draft {
             mount.line,
             mount.subject,
             isAllowed ? nil : .files,
-            "\(mount.source) is sent to the cluster; \(changes)"
+            "\(mount.source)\(isAllowed ? "" : ", which is outside the file's folder,") is sent to the cluster; \(changes)"
         )
         let paths = names?.prefix(32).map { "\(mount.source)/\($0)" } ?? [mount.source]
         for path in paths where path.contains(".conf") {

@@ -1,0 +1,4 @@
+services:
+  root:
+    build: ./image
+    command: [idle]

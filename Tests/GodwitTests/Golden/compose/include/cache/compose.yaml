@@ -1,0 +1,5 @@
+include: [../shared.yaml]
+services:
+  cache:
+    image: "redis:${TAG}"
+    volumes: ["./init:/init:ro"]

@@ -1,0 +1,3 @@
+services:
+  db:
+    environment: {EXTRA: "${DB_NAME:-unset}"}
