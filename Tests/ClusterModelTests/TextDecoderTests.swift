@@ -29,6 +29,7 @@ struct TextDecoderTests {
 
     @Test(arguments: [
         ("a: 1\r\nb: |\r\n  x\r\n", "a: 1\nb: |\n  x\n"), ("a: 1\rb: 2\r", "a: 1\nb: 2\n"), ("a\r\n\r\nb", "a\n\nb"),
+        ("A=1\r\r\nB=2\r\r\n", "A=1\nB=2\n"),
         ("a: x\u{A0}y\u{200B}\rz\r\n", "a: x\u{A0}y\u{200B}\rz\n"),
     ])
     func onlyLineEndsChange(saved: String, plain: String) throws {

@@ -8,9 +8,14 @@ package enum TextDecoder {
     package static func read(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
         let text = try decoded(bytes)
         guard text.utf8.contains(UInt8(ascii: "\r")) else { return text }
-        // If there are line feeds, a lone carriage return is part of a value.
-        let ending: Character = text.utf8.contains(UInt8(ascii: "\n")) ? "\r\n" : "\r"
-        return String(text.map { $0 == ending ? "\n" : $0 })
+        guard text.utf8.contains(UInt8(ascii: "\n")) else { return String(text.map { $0 == "\r" ? "\n" : $0 }) }
+        // A file that was converted twice has two carriage returns before each line feed. Others are part of a value.
+        var result = ""
+        for character in text {
+            while character == "\r\n", result.last == "\r" { result.removeLast() }
+            result.append(character == "\r\n" ? "\n" : character)
+        }
+        return result
     }
 
     private static func decoded(_ bytes: [UInt8]) throws(DocumentProblem) -> String {
