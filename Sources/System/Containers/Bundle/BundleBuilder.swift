@@ -75,6 +75,9 @@ struct BundleBuilder {
         }
         try createMountPoints(of: request, mounts: reachable, directory: directory, user: user)
         let environment = environment(request, home: home, devices: devices)
+        // The job's Unix user, as whom the image is read, cannot reach the agent's files.
+        try ScriptLineEndings(files: nil, supplied: request.files, directory: directory)
+            .check(arguments, program: arguments.first.flatMap { $0.contains("/") ? $0 : nil })
         var initArguments =
             hasInit
             ? try withImageRoot(of: image) { root in

@@ -73,17 +73,6 @@ struct ContainerFiles {
         return nil
     }
 
-    /// Whether a path is a script whose first line has a byte order mark or ends with a carriage return.
-    ///
-    /// Perl allows the latter after an option.
-    func hasWindowsLineEnding(_ path: String) -> Bool { head(of: path).map(Self.hasWindowsLineEnding) ?? false }
-
-    static func hasWindowsLineEnding(_ head: [UInt8]) -> Bool {
-        guard head.starts(with: "#!".utf8) else { return head.starts(with: "\u{FEFF}#!".utf8) }
-        let line = String(decoding: head.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
-        return line.utf8.last == UInt8(ascii: "\r") && !(line.contains("perl") && line.contains(" -"))
-    }
-
     /// Whether a path is on a file system that is mounted only when the container starts.
     private func isOnRuntimeMount(_ path: String) -> Bool {
         let parts = path.split(separator: "/")

@@ -38,12 +38,11 @@ enum InitProcess {
         let candidates =
             program.contains("/")
             ? [program] : searchPath.split(separator: ":").map { "\($0)/\(program)" }
-        if program.contains("/"), let file = supplied.last(where: { $0.contains(absolute(program)) }) {
-            if file.hasWindowsLineEnding(at: absolute(program)) { throw lineEndingError(of: program) }
-        }
         // Like runc, take the first match that the user may execute, even if it is not a valid program.
-        guard let found = candidates.first(where: { files.isExecutable(absolute($0)) }) else { return arguments }
-        if files.hasWindowsLineEnding(absolute(found)) { throw lineEndingError(of: found) }
+        let found = candidates.first { files.isExecutable(absolute($0)) }
+        let lineEndings = ScriptLineEndings(files: files, supplied: supplied, directory: directory)
+        try lineEndings.check(arguments, program: program.contains("/") ? program : found)
+        guard let found else { return arguments }
         if let interpreter = files.missingInterpreter(of: absolute(found)) {
             throw ContainerError(
                 .programInvalid,
@@ -115,35 +114,10 @@ enum InitProcess {
         return arguments.first == path && first?.hasPrefix(stopAll.option) == true ? stopAll.signal : nil
     }
 
-    private static func lineEndingError(of script: String) -> ContainerError {
-        ContainerError(
-            .programInvalid,
-            "\"\(script)\" has Windows line endings or a byte order mark, so its first line names no interpreter.",
-            remedy: "Remove them: `sed -i 's/\\r$//; 1s/^[^#]*//' FILE`."
-        )
-    }
-
     /// Copies the executable into a writable layer.
     static func install(_ program: String, in layer: String) throws(SystemError) {
         let copy = layer + path
         try FileSystem.writePlain(try FileSystem.read(program), to: copy)
         try FileSystem.setMode(copy, 0o755)
     }
-}
-
-extension ContainerFile {
-    fileprivate func contains(_ path: String) -> Bool { Self.names(of: path).starts(with: Self.names(of: target)) }
-
-    /// Whether a script at or below the target has Windows line endings.
-    fileprivate func hasWindowsLineEnding(at path: String) -> Bool {
-        switch content {
-        case .copy(let source), .shared(let source), .mounted(let source):
-            let rest = Self.names(of: path).dropFirst(Self.names(of: target).count).joined(separator: "/")
-            return ContainerFiles(root: source, mounts: [], user: .init(uid: 0, gid: 0)).hasWindowsLineEnding(rest)
-        case .bytes(let bytes, _): return ContainerFiles.hasWindowsLineEnding(bytes)
-        case .merged, .folder, .link: return false
-        }
-    }
-
-    private static func names(of path: String) -> [Substring] { path.split(separator: "/").filter { $0 != "." } }
 }

@@ -158,8 +158,9 @@ def entry_point(cluster: Cluster) -> None:
     folder = project(cluster, "entry", {"Dockerfile": dockerfile, "run.sh": "#!/bin/sh\r\necho\r\n"})
     (folder.folder / "run.sh").chmod(0o755)
     expect_equal("the variable", folder.run("--", "sh", "-c", "echo $ACTIVE")[0], "yes\n")
-    errors = folder.run("--entrypoint", "", "--", "./run.sh", status=1)[1]
-    expect("Windows line endings" in " ".join(errors.split()), f"the cause is not named: {errors}")
+    for command in (["--entrypoint", "", "--", "./run.sh"], ["--", "sh", "run.sh"]):
+        errors = folder.run(*command, status=1)[1]
+        expect("Windows line endings" in " ".join(errors.split()), f"the cause is not named: {errors}")
 
 
 def file_times(cluster: Cluster) -> None:
