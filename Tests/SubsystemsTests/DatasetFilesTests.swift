@@ -65,6 +65,37 @@ struct DatasetFilesTests {
         #expect(try FileSystem.list(target.root) == ["after"])
     }
 
+    private func timedManifest(of root: String, _ seconds: [String: Double]) throws -> Manifest {
+        for (path, time) in seconds { FileSystem.setModificationTime(Timestamp(seconds: time), of: "\(root)/\(path)") }
+        return try SourceFolder(PathDescriptor(root)).manifest(keepingTimes: true) { _, _ in }
+    }
+
+    @Test func `Only changed files get new times in the next version`() throws {
+        let old = try timedManifest(of: folder("old", [("a", "1"), ("b", "2"), ("c", "3")]), ["a": 1, "b": 2, "c": 3])
+        let touched = try timedManifest(of: folder("old"), ["a": 7, "b": 8, "c": 9])
+        #expect(try touched.digest != old.digest && touched.keepingTimes(of: old).digest == old.digest)
+        let new = try timedManifest(
+            of: folder("new", [("b", "1"), ("bb", "2"), ("c", "3")]),
+            ["b": 4, "bb": 5, "c": 6]
+        )
+        #expect(try new.keepingTimes(of: old).entries.map(\.modified?.seconds) == [4, 5, 3])
+    }
+
+    @Test func `Equal files with different times are not transferred, and do not share a time`() throws {
+        let root = try folder("old", [("a", "same")])
+        let old = TargetFolder(root: root, manifest: try timedManifest(of: root, ["a": 1]))
+        let wanted = try timedManifest(
+            of: folder("new", [("copy", "same"), ("moved", "same")]),
+            ["copy": 2, "moved": 1]
+        )
+        let target = TargetFolder(root: try folder("target"), manifest: wanted)
+        #expect(try target.prepare(linkingFrom: [old]).indices == [])
+        target.applyTimes()
+        #expect(try timedManifest(of: target.root, [:]).digest == wanted.digest)
+        #expect(try timedManifest(of: root, [:]).digest == old.manifest.digest)
+        #expect(FileSystem.status(target.root + "/moved")?.inode == FileSystem.status(root + "/a")?.inode)
+    }
+
     @Test(arguments: ["a", "a/x"])
     func `A link that replaces a listed entry is not followed`(path: String) throws {
         let (source, other) = (try folder("source", [("a/x", "own")]), try folder("other", [("a/x", "key")]))

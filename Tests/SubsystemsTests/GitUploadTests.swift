@@ -59,11 +59,12 @@ struct GitUploadTests {
         #expect(try project.snapshot().warnings.hasPrefix(".cache/*, data/*: not uploaded"))
     }
 
-    @Test func `A project has its files' times and its version, and a dataset has neither`() throws {
+    @Test func `A project has its files' times and its version, and a build context has no times`() throws {
         let project = try repository("touch -d @1700000000.5 old; git add .; git commit -qm one; git tag v1.2.0")
         let snapshot = try project.snapshot().0
         #expect(snapshot.manifest.entries.map(\.modified) == [Timestamp(rawValue: 1_700_000_000_500_000_000)])
         #expect(snapshot.gitVersion?.hasPrefix("v1.2.0-0-g") == true)
-        #expect(try project.snapshot(.everything(except: [])).0.manifest.entries.map(\.stamp) == [""])
+        let context = try project.snapshot(.buildContext(file: "Dockerfile")).0
+        #expect(context.manifest.entries.map(\.stamp) == [""])
     }
 }

@@ -1,3 +1,4 @@
+import ClusterModel
 import Foundation
 import HTTPServer
 import JobClient
@@ -63,14 +64,19 @@ struct TransferTests {
     @Test func `Python reads an archive`() async throws {
         var zip = ZipWriter()
         var pieces = [try zip.begin("1", .folder, mode: 0o755)]
-        pieces += [try zip.begin("1/ä", .file, mode: 0o644), zip.append([97]), zip.append([98]), zip.finish()]
+        pieces.append(try zip.begin("1/ä", .file, mode: 0o644, modified: Timestamp(seconds: 1_700_000_000)))
+        pieces += [zip.append([97]), zip.append([98]), zip.finish()]
         var bytes = ByteBuffer()
         for piece in pieces { bytes.writeImmutableBuffer(piece) }
         let path = NSTemporaryDirectory() + "/godwit-\(UUID()).zip"
         defer { try? FileSystem.removeAll(path) }
         try FileSystem.writeAtomically(Array(buffer: bytes), to: path)
-        let code = "import sys, zipfile; z = zipfile.ZipFile(sys.argv[1]); print(len(z.namelist()), z.read('1/\\xe4'))"
+        let code = """
+            import sys, zipfile
+            z = zipfile.ZipFile(sys.argv[1])
+            print(z.read('1/\\xe4'), *(member.date_time for member in z.infolist()))
+            """
         let result = try await ProcessRunner.run(ProgramCommand("python3", ["-c", code, path]), timeout: .seconds(60))
-        #expect(result.outputText == "2 b'ab'", "\(result.errorText)")
+        #expect(result.outputText == "b'ab' (1980, 1, 1, 0, 0, 0) (2023, 11, 14, 22, 13, 20)", "\(result.errorText)")
     }
 }

@@ -174,6 +174,7 @@ package final class DatasetTransfer {
             else { throw ContentError("\(target.root) is not your own folder; remove it, or name another") }
             let missing = try target.prepare()
             try await receive(missing, of: manifest, read, with: ContentWriter(missing, into: target), through: agent)
+            target.applyTimes()
             try TargetFolder.flush(target.root)
             try FileSystem.move(target.root, to: path)
             // They are kept, because the version may be the only copy of a volume or of a job's output.

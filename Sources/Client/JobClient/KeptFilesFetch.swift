@@ -87,7 +87,7 @@ package struct KeptFilesFetch {
             try FileSystem.move("\(staging)/\(index)/\(kept.id)", to: target, durably: false)
         }
         let source = SourceFolder(try PathDescriptor(tree))
-        let manifest = try source.manifest { _, _ in }
+        let manifest = try source.manifest(keepingTimes: true) { _, _ in }
         let run = FetchedRun(id: kept.job, name: kept.name, isGood: state == "completed", isWhole: false)
         var result = FetchResult(folder: folder)
         let target = try result.target(for: manifest, of: run, overwrites: overwrites)
@@ -127,7 +127,13 @@ extension AgentConnection {
         ]
         try await stream(.keptFetch, request) { piece in
             guard piece.kind != .more else { return try writer.append(Array(piece.data)) }
-            try writer.add(kinds[piece.kind] ?? .other, at: piece.path, mode: piece.mode, bytes: Array(piece.data))
+            try writer.add(
+                kinds[piece.kind] ?? .other,
+                at: piece.path,
+                mode: piece.mode,
+                modified: Timestamp(rawValue: piece.modifiedUnixNanoseconds),
+                bytes: Array(piece.data)
+            )
         }
         try writer.finish()
     }

@@ -287,6 +287,9 @@ package nonisolated struct WireKeptOutputPiece: Sendable {
   /// of a file
   package var sizeBytes: UInt64 = 0
 
+  /// of a file
+  package var modifiedUnixNanoseconds: Int64 = 0
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated enum Kind: SwiftProtobuf.Enum, Swift.CaseIterable {
@@ -1121,7 +1124,7 @@ nonisolated extension WireKeptOutputReply: SwiftProtobuf.Message, SwiftProtobuf.
 
 nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".KeptOutputPiece"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}path\0\u{1}mode\0\u{1}data\0\u{3}size_bytes\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}kind\0\u{1}path\0\u{1}mode\0\u{1}data\0\u{3}size_bytes\0\u{3}modified_unix_nanoseconds\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -1134,6 +1137,7 @@ nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf.
       case 3: try { try decoder.decodeSingularUInt32Field(value: &self.mode) }()
       case 4: try { try decoder.decodeSingularBytesField(value: &self.data) }()
       case 5: try { try decoder.decodeSingularUInt64Field(value: &self.sizeBytes) }()
+      case 6: try { try decoder.decodeSingularInt64Field(value: &self.modifiedUnixNanoseconds) }()
       default: break
       }
     }
@@ -1155,6 +1159,9 @@ nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf.
     if self.sizeBytes != 0 {
       try visitor.visitSingularUInt64Field(value: self.sizeBytes, fieldNumber: 5)
     }
+    if self.modifiedUnixNanoseconds != 0 {
+      try visitor.visitSingularInt64Field(value: self.modifiedUnixNanoseconds, fieldNumber: 6)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -1164,6 +1171,7 @@ nonisolated extension WireKeptOutputPiece: SwiftProtobuf.Message, SwiftProtobuf.
     if lhs.mode != rhs.mode {return false}
     if lhs.data != rhs.data {return false}
     if lhs.sizeBytes != rhs.sizeBytes {return false}
+    if lhs.modifiedUnixNanoseconds != rhs.modifiedUnixNanoseconds {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

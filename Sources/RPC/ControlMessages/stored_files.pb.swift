@@ -49,7 +49,7 @@ package nonisolated struct WireFileEntry: Sendable {
   /// of a link
   package var target: String = String()
 
-  /// in a volume, a project or its results
+  /// 0 or absent if it is not known
   package var modifiedUnixSeconds: Double = 0
 
   package var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -60,7 +60,7 @@ package struct FolderSnapshot: Sendable {
             $0.kind == .folder ? !filter.optionalFolders.contains($0.path) : filter.fetched[$0.path] != $0.content
         }
         stamps = Dictionary(entries.filter(\.isFile).map { ($0.path, $0.stamp) }) { $1 }
-        for index in entries.indices where !rules.isProject { entries[index].stamp = "" }
+        if case .buildContext = rules { for index in entries.indices { entries[index].stamp = "" } }
         // A folder can be a target of make too.
         for index in entries.indices where rules.isProject && entries[index].kind == .folder {
             let status = FileSystem.status("\(root.path)/\(entries[index].path)")

@@ -21,8 +21,8 @@ package struct Manifest: Sendable {
         package var content: String
         /// The ETag of a file in a bucket, or the modification time in nanoseconds.
         ///
-        /// It is empty in an uploaded dataset, so that equal content has an equal digest. Projects and their results
-        /// have times, because programs such as `make` decide by them.
+        /// Programs such as `make` decide by the times. A build's context and its image have none, so that equal
+        /// content has an equal digest.
         package var stamp: String
 
         package init(_ kind: Kind, path: String, size: Int64 = 0, content: String = "", stamp: String = "") {
@@ -123,6 +123,22 @@ package struct Manifest: Sendable {
     package var size: Int64 { entries.reduce(0) { $0 + $1.size } }
     /// The number of regular files.
     package var fileCount: Int { entries.count(where: \.isFile) }
+
+    /// The manifest in which each entry that `earlier` has with the same content keeps its earlier time.
+    ///
+    /// It therefore equals `earlier` if no content has changed.
+    package func keepingTimes(of earlier: Manifest) throws -> Manifest {
+        var kept = entries
+        var others = earlier.entries[...]
+        for (index, entry) in entries.enumerated() {
+            others = others.drop { unsafe strcmp($0.path, entry.path) < 0 }
+            guard let other = others.first, other.path.utf8.elementsEqual(entry.path.utf8), other.kind == entry.kind,
+                other.content == entry.content
+            else { continue }
+            kept[index].stamp = other.stamp
+        }
+        return kept == entries ? self : try Manifest(entries: kept)
+    }
 
     /// The error for a version with too many files.
     package static var tooLargeError: ContentError {

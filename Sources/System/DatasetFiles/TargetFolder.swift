@@ -19,14 +19,22 @@ package struct TargetFolder: Sendable {
 
     /// Creates folders, links and empty files, and returns the files that must be transferred.
     ///
-    /// If one of the complete trees in `others` has the same file under any name, it is hard-linked instead.
-    package func prepare(linkingFrom others: [TargetFolder] = []) throws -> Selection {
+    /// If one of the complete trees in `others` has the same file under any name, it is hard-linked instead. One that
+    /// has another time there is copied if `mayCopy` is set.
+    package func prepare(linkingFrom others: [TargetFolder] = [], mayCopy: Bool = true) throws -> Selection {
         let isResumed = try !FileSystem.list(root).isEmpty
-        var pathsByLinkKey: [String: String] = [:]
+        var pathsByKey: [String: String] = [:]
         for other in others {
             for entry in other.manifest.entries where entry.size > 0 {
-                pathsByLinkKey[entry.linkKey] = other.path(of: entry)
+                let path = other.path(of: entry)
+                pathsByKey[entry.contentKey] = path
+                if entry.modified != nil { pathsByKey[entry.linkKey] = path }
             }
+        }
+        func reuse(_ entry: Manifest.Entry) throws -> Bool {
+            if let identicalFile = pathsByKey[entry.linkKey] { return link(entry, to: identicalFile) }
+            guard mayCopy, let equalFile = pathsByKey[entry.contentKey] else { return false }
+            return try copy(entry, from: equalFile)
         }
         var missing = Selection(indices: [])
         for (index, entry) in manifest.entries.enumerated() {
@@ -34,9 +42,7 @@ package struct TargetFolder: Sendable {
                 guard entry.size > 0 else { return try makeWithoutContent(entry) }
                 let existingBytes = isResumed ? try reusableBytes(of: entry, mayBePartial: missing.indices.isEmpty) : 0
                 if existingBytes == entry.size { return }
-                if existingBytes == 0, !pathsByLinkKey.isEmpty, let identicalFile = pathsByLinkKey[entry.linkKey],
-                    link(entry, to: identicalFile)
-                {
+                if existingBytes == 0, !pathsByKey.isEmpty, try reuse(entry) {
                     // A resumed transfer may be a repair, and the other tree may link to the same damaged file.
                     if !isResumed || hasContent(entry) { return }
                     remove(entry)
@@ -70,6 +76,13 @@ package struct TargetFolder: Sendable {
         return Selection(indices: remainingIndices)
     }
 
+    /// Gives the files and folders the times that the manifest has for them, once all are complete.
+    package func applyTimes() {
+        for entry in manifest.entries {
+            if let time = entry.modified { FileSystem.setModificationTime(time, of: path(of: entry)) }
+        }
+    }
+
     /// Whether every file matches its digest.
     ///
     /// `didRead` receives the size of each read, and may block to throttle the check or throw to cancel it.
@@ -91,8 +104,9 @@ package struct TargetFolder: Sendable {
         return manifest.entries.contains { entry in
             guard entry.size > 0 else { return false }
             guard let status = FileSystem.status(path(of: entry)) else { return true }
+            guard status.size.rawValue == entry.size else { return true }
             // A job's output may carry any time.
-            return status.size.rawValue != entry.size || status.modified >= since && status.modified <= WallClock.now()
+            return status.modified != entry.modified && status.modified >= since && status.modified <= WallClock.now()
         }
     }
 
@@ -114,6 +128,14 @@ package struct TargetFolder: Sendable {
 
     private func link(_ entry: Manifest.Entry, to existing: String) -> Bool {
         FileSystem.status(existing)?.size.rawValue == entry.size && FileSystem.hardLink(path(of: entry), to: existing)
+    }
+
+    private func copy(_ entry: Manifest.Entry, from existing: String) throws -> Bool {
+        guard FileSystem.status(existing)?.size.rawValue == entry.size,
+            let source = try? OwnedDescriptor(opening: existing, O_RDONLY | O_NOFOLLOW)
+        else { return false }
+        try source.copy(to: open(entry, isNew: true), path: path(of: entry))
+        return true
     }
 
     private func hasContent(_ entry: Manifest.Entry, didRead: (Int64) throws -> Void = { _ in }) -> Bool {
@@ -153,8 +175,7 @@ package struct TargetFolder: Sendable {
 
 extension Manifest.Entry {
     fileprivate var mode: UInt32 { kind == .executable ? 0o755 : 0o644 }
-    /// The key under which files can be hard-linked.
-    ///
-    /// It includes the kind, because hard links share their mode.
-    fileprivate var linkKey: String { kind.rawValue + content }
+    fileprivate var contentKey: String { kind.rawValue + content }
+    /// The key under which files can be hard-linked, which makes them share their mode and their time.
+    fileprivate var linkKey: String { modified == nil ? contentKey : contentKey + stamp }
 }

@@ -1,3 +1,4 @@
+package import ClusterModel
 internal import Glibc
 
 /// Writes a tree of files that another machine sends, piece by piece, into an empty folder.
@@ -9,14 +10,18 @@ package struct TreeWriter: ~Copyable, Sendable {
     private var folders: Set<[UInt8]> = [[]]
     private var file: OwnedDescriptor?
     private var filePath = ""
+    private var fileTime: Timestamp?
 
     package init(root: String) { self.root = root }
 
     /// Adds an entry at a relative path; `bytes` are the start of a file, or the target of a link.
+    ///
+    /// A file gets the time `modified`, unless that is the epoch, which stands for an unknown time.
     package mutating func add(
         _ kind: FileSystem.Status.Kind,
         at path: String,
         mode: UInt32,
+        modified: Timestamp = .epoch,
         bytes: [UInt8]
     ) throws(SystemError) {
         try closeFile()
@@ -37,6 +42,7 @@ package struct TreeWriter: ~Copyable, Sendable {
         case .file, .other:
             file = try FileSystem.create(fullPath, mode: mode & 0o755 | 0o600)
             filePath = fullPath
+            fileTime = modified == .epoch ? nil : modified
             try append(bytes)
         }
     }
@@ -57,6 +63,7 @@ package struct TreeWriter: ~Copyable, Sendable {
     }
 
     private mutating func closeFile() throws(SystemError) {
+        if let time = fileTime.take() { FileSystem.setModificationTime(time, of: filePath) }
         try file?.synchronize(path: filePath)
         file = nil
     }

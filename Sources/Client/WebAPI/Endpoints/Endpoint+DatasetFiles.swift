@@ -106,7 +106,12 @@ extension Endpoint {
                 case .begin(let entry):
                     let kind: ZipWriter.Kind = entry.isFile ? .file : entry.kind == .link ? .link : .folder
                     buffer.writeImmutableBuffer(
-                        try zip.begin(entry.path, kind, mode: entry.kind == .file ? 0o644 : 0o755)
+                        try zip.begin(
+                            entry.path,
+                            kind,
+                            mode: entry.kind == .file ? 0o644 : 0o755,
+                            modified: entry.modified
+                        )
                     )
                     if kind == .link { buffer.writeImmutableBuffer(zip.append(Array(entry.content.utf8))) }
                 }

@@ -165,7 +165,8 @@ extension Endpoint {
             try await call.agent.forEach(.keptFetch, request) { chunk in
                 if chunk.kind != .more {
                     let kind: ZipWriter.Kind = chunk.kind == .folder ? .folder : chunk.kind == .link ? .link : .file
-                    try await write(zip.begin(chunk.path, kind, mode: chunk.mode))
+                    let modified = Timestamp(rawValue: chunk.modifiedUnixNanoseconds)
+                    try await write(zip.begin(chunk.path, kind, mode: chunk.mode, modified: modified))
                 }
                 try await write(zip.append(Array(chunk.data)))
             }

@@ -116,7 +116,11 @@ final class TarSpool: Sendable {
                 digest.update(try read(Int(min(content.upperBound - start, 1 << 20)), at: start))
             }
             let kind: Manifest.Entry.Kind = (Self.number(header[100..<108]) ?? 0) & 0o100 == 0 ? .file : .executable
-            let entry = Manifest.Entry(kind, path: path, size: Int64(content.count), content: digest.text())
+            var entry = Manifest.Entry(kind, path: path, size: Int64(content.count), content: digest.text())
+            // The upper bound keeps the nanoseconds within 64 bits.
+            if let seconds = Self.number(header[136..<148]), (1..<9_000_000_000).contains(seconds) {
+                entry.stamp = "\(seconds * 1_000_000_000)"
+            }
             return Member(entry: entry, offset: content.lowerBound)
         default: break
         }

@@ -1,3 +1,4 @@
+import ClusterModel
 import NIOCore
 import NIOHTTP1
 
@@ -15,6 +16,7 @@ struct ZipWriter {
     private struct Entry {
         let name: String
         let mode: UInt32
+        let time: UInt64
         let offset: UInt64
         var size: UInt64 = 0
         var checksum = UInt32.max
@@ -34,18 +36,19 @@ struct ZipWriter {
     /// Starts an entry.
     ///
     /// Like `append` and `finish`, it returns the next bytes of the archive.
-    mutating func begin(_ path: String, _ kind: Kind, mode: UInt32) throws -> ByteBuffer {
+    mutating func begin(_ path: String, _ kind: Kind, mode: UInt32, modified: Timestamp? = nil) throws -> ByteBuffer {
         guard let parts = UploadedFiles.parts(of: path), path.utf8.count < 0xFFFF,
             directory.readableBytes < Self.directoryLimit
         else { throw APIError(.conflict, "these files do not fit into a ZIP archive; fetch them with the CLI") }
         var bytes = endEntry()
         guard !parts.isEmpty else { return bytes }
         let name = parts.joined(separator: "/") + (kind == .folder ? "/" : "")
-        current = Entry(name: name, mode: kind.rawValue | mode & 0o777, offset: offset)
+        let time = Self.packed(modified ?? .epoch)
+        current = Entry(name: name, mode: kind.rawValue | mode & 0o777, time: time, offset: offset)
         var header = ByteBuffer()
         // The local file header; the checksum and sizes follow the data, in a data descriptor.
         header.put(4, 0x0403_4B50)
-        header.putFormat()
+        header.putFormat(time: time)
         header.put(4, 0, 0, 0)
         header.put(2, UInt64(name.utf8.count), 0)
         header.writeString(name)
@@ -87,6 +90,17 @@ struct ZipWriter {
         return bytes
     }
 
+    /// The date and time as in MS-DOS, which has no time zone and the years 1980 to 2107; it is in UTC.
+    private static func packed(_ time: Timestamp) -> UInt64 {
+        let seconds = min(max(time.rawValue / 1_000_000_000, 315_532_800), 4_354_819_199)
+        let date = CivilDate(daysSinceEpoch: seconds / 86400)
+        let day: Int64 = (date.year - 1980) * 512 + date.month * 32 + date.day
+        let (hour, rest) = (seconds % 86400).quotientAndRemainder(dividingBy: 3600)
+        let (minute, second) = rest.quotientAndRemainder(dividingBy: 60)
+        let clock: Int64 = hour * 2048 + minute * 32 + second / 2
+        return UInt64(day * 65536 + clock)
+    }
+
     /// Returns the data descriptor, and adds the entry to the directory.
     private mutating func endEntry() -> ByteBuffer {
         guard let entry = current.take() else { return ByteBuffer() }
@@ -99,7 +113,7 @@ struct ZipWriter {
         directory.put(4, 0x0201_4B50)
         // Declare Unix as the creating system, so that unzip tools apply the file mode.
         directory.put(2, 3 << 8 | 45)
-        directory.putFormat(isZip64: !zip64Values.isEmpty)
+        directory.putFormat(time: entry.time, isZip64: !zip64Values.isEmpty)
         directory.put(4, UInt64(~entry.checksum), entry.size, entry.size)
         directory.put(
             2,
@@ -129,6 +143,9 @@ extension ByteBuffer {
         }
     }
 
-    /// Appends the header fields for version, flags (data descriptor, UTF-8), method (stored) and time (1980-01-01).
-    fileprivate mutating func putFormat(isZip64: Bool = false) { put(2, isZip64 ? 45 : 20, 0x0808, 0, 0, 0x21) }
+    /// Appends the header fields for version, flags (data descriptor, UTF-8), method (stored) and time.
+    fileprivate mutating func putFormat(time: UInt64, isZip64: Bool = false) {
+        put(2, isZip64 ? 45 : 20, 0x0808, 0)
+        put(4, time)
+    }
 }

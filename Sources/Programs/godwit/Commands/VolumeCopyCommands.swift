@@ -12,7 +12,7 @@ struct VolumeSave: GodwitCommand {
         commandName: "save",
         abstract: "Save your volume as a version of a dataset.",
         discussion: """
-            The version keeps the volume's restriction to sites, but no owners, times or modes. JSON: VolumeCopyReply.
+            The version keeps the volume's restriction to sites, but no owners or modes. JSON: VolumeCopyReply.
 
               godwit volume save results results-backup
             """

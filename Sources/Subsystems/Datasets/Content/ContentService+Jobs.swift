@@ -26,11 +26,8 @@ extension ContentService: DatasetSupplier {
             guard !entry.isDamaged else {
                 throw Self.failure("The only copy of dataset \(version.id) is damaged; \(Self.damageRemedy)")
             }
-            var copy = ContainerFile(.copy(of: entry.treePath), at: target)
-            // Versions share equal files, so the times on the disk may be those of another one.
-            for file in try await entry.manifest().entries { copy.times["/" + file.path] = file.modified }
             // The first entry gives the folder to the container's user, even if the image has it.
-            copies += [ContainerFile(.folder, at: target), copy]
+            copies += [ContainerFile(.folder, at: target), ContainerFile(.copy(of: entry.treePath), at: target)]
         }
         return copies
     }
@@ -99,18 +96,19 @@ extension ContentService: DatasetSupplier {
     package func storeDataset(_ folder: String, of key: ContainerKey, isComplete: Bool) async throws {
         let job = try await files.record(key.job)
         guard let name = job.specification.outputDataset else { return }
-        let isForFetch = name.isPersonal && job.specification.build == nil
-        let manifest = try await withCancellationCheck { check in
+        let isImage = job.specification.build != nil
+        let written = try await withCancellationCheck { check in
             try await tryOnThread {
-                let own = try SourceFolder(PathDescriptor(folder)).manifest(keepingTimes: isForFetch) { _, _ in
+                let own = try SourceFolder(PathDescriptor(folder)).manifest(keepingTimes: !isImage) { _, _ in
                     try check()
                 }
-                guard name.isPersonal, !isForFetch else { return own }
+                guard name.isPersonal, isImage else { return own }
                 // A build leaves out the layers of its last image, which are then linked from that version.
                 return try Manifest(entries: own.entries + StoredLayout.absentLayers(of: own, in: folder))
             }
         }
         let dataset = try await dataset(name)
+        let manifest = try await nextVersion(written, of: dataset)
         try await storeContent(manifest, of: dataset, adopting: folder) { target, missing, _ in
             try await self.copy(missing, from: folder, into: target)
         }

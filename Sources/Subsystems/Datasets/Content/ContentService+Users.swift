@@ -32,7 +32,9 @@ extension ContentService {
             while bytes.count < request.manifestBytes, let piece = try await pieces.next(isolation: #isolation) {
                 bytes += piece.data
             }
-            let manifest = try await tryOnThread { [bytes] in try Manifest(bytes: bytes) }
+            let uploaded = try await tryOnThread { [bytes] in try Manifest(bytes: bytes) }
+            // A leader of the last release would record the digest that the user names.
+            let manifest = await replica.state.hasNewestFormat ? try await nextVersion(uploaded, of: dataset) : uploaded
             if !request.allowWithdrawn { try dataset.refuseWithdrawnFiles(in: manifest) }
             if request.dryRun, let missing = try await expectedSelection(of: manifest, in: dataset) {
                 try await replies.send(.with { $0.missing = missing.wire })
@@ -56,7 +58,9 @@ extension ContentService {
                 // What has arrived is kept. The error about a wrong or unwritable file would name it.
                 return false
             }
-            recordDraft(Draft(user: user, name: dataset.name, content: DatasetContent(manifest)))
+            recordDraft(
+                Draft(user: user, name: dataset.name, content: DatasetContent(manifest), uploaded: uploaded.digest)
+            )
             return true
         }
         if isComplete { try await replies.send(.with { $0.isComplete = true }) }
@@ -186,16 +190,16 @@ extension ContentService {
         }
         guard !order.manifest.isEmpty else { return WireDatasetTransferReply() }
         let origin = try DatasetContent.Origin(order.source)
-        let matchingDrafts = drafts.withLock { $0[user] ?? [] }.filter {
-            $0.name == name && $0.content.manifest == order.manifest
+        let draft = drafts.withLock { $0[user] ?? [] }.last {
+            $0.name == name && ($0.uploaded ?? $0.content.manifest) == order.manifest && $0.content.origin == origin
+                && $0.base ?? 0 == Int(order.base)
         }
-        let entry = store.entry(order.manifest, of: name)
+        let digest = draft?.content.manifest ?? order.manifest
+        let entry = store.entry(digest, of: name)
         // An uncommitted version (draft) from before a withdrawal may contain withdrawn files, and may not have been
         // deleted yet. Such a draft has a lower purge count than the dataset, and is rejected.
-        let purgeCount = try await dataset(name).purgeCount(for: order.manifest)
-        guard
-            let draft = matchingDrafts.last(where: { $0.content.origin == origin && $0.base ?? 0 == Int(order.base) }),
-            origin == .stored ? entry.hasTree : entry.hasManifest, entry.purgeCount >= purgeCount
+        let purgeCount = try await dataset(name).purgeCount(for: digest)
+        guard let draft, origin == .stored ? entry.hasTree : entry.hasManifest, entry.purgeCount >= purgeCount
         else { throw RPCFailure(.unavailable, "node \(node) no longer has the prepared version; repeat the command") }
         entry.touch()
         var reply = WireDatasetTransferReply(draft.content)

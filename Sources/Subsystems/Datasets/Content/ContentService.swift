@@ -36,6 +36,8 @@ package final class ContentService: Sendable {
         let name: DatasetID
         let content: DatasetContent
         var base: Int?
+        /// The digest of the manifest that the user has sent, whose times may differ from those that are stored.
+        var uploaded: String?
     }
 
     /// The maximum number of concurrent transfers per user; each transfer keeps a manifest in memory.
@@ -156,6 +158,17 @@ package final class ContentService: Sendable {
         drafts.withLock { $0[draft.user] = ($0[draft.user, default: []] + [draft]).suffix(Self.recordLimit) }
     }
 
+    /// The manifest that is stored for a dataset's next version, in which unchanged files keep their times.
+    ///
+    /// So unchanged content makes no new version and takes no space. A project needs its exact times instead.
+    func nextVersion(_ manifest: Manifest, of dataset: Dataset) async throws -> Manifest {
+        guard !dataset.name.isPersonal, let newest = dataset.newestUsable, newest.isStored,
+            newest.content.manifest != manifest.digest,
+            let earlier = try? await self.manifest(of: newest, for: nil, retries: TransferRetries(delays: []))
+        else { return manifest }
+        return try await tryOnThread { try manifest.keepingTimes(of: earlier) }
+    }
+
     /// Saves a manifest and, if `fill` is given, stores the files that are still missing.
     ///
     /// `fill` must write the files that no other version on this node has, and call `requireSpace` repeatedly while it
@@ -179,11 +192,11 @@ package final class ContentService: Sendable {
             // version that replaces a withdrawn version shares most of its files.
             let isVersion = dataset.versions.contains { $0.keepsFiles && $0.content.manifest == manifest.digest }
             let siblings = dataset.versions.reversed().filter { isVersion || $0.isUsable }.map(self.entry(of:))
-            var missing = try await store.prepare(target, siblings: siblings)
+            var missing = try await store.prepare(target, siblings: siblings, mayCopy: output == nil)
             if let output { missing = try await tryOnThread { [missing] in try target.adopt(missing, from: output) } }
             let check = try await freeSpace(for: DiskUse(bytes: missing.size(in: manifest), files: 0), of: dataset)
             try await fill(target, missing, check)
-            try await entry.complete()
+            try await entry.complete(target)
         }
     }
 

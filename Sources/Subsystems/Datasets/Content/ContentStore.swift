@@ -86,8 +86,9 @@ package final class ContentStore: Sendable {
         }
 
         /// Flushes the partial folder, and renames it to the complete tree.
-        func complete() async throws {
+        func complete(_ target: TargetFolder) async throws {
             try await tryOnThread {
+                target.applyTimes()
                 for marker in [damageMarker, intactMarker] { try FileSystem.removeAll(marker) }
                 try TargetFolder.flush(partialPath)
                 try FileSystem.move(partialPath, to: treePath)
@@ -140,9 +141,9 @@ package final class ContentStore: Sendable {
     func isBusy(_ entry: Entry) -> Bool { locks.isLocked(entry) }
 
     /// Hard-links matching files from the first few complete `siblings`, and returns the files still missing.
-    func prepare(_ target: TargetFolder, siblings: [Entry]) async throws -> Selection {
+    func prepare(_ target: TargetFolder, siblings: [Entry], mayCopy: Bool) async throws -> Selection {
         let others = await completeTrees(among: siblings, for: target.manifest)
-        return try await tryOnThread { try target.prepare(linkingFrom: others) }
+        return try await tryOnThread { try target.prepare(linkingFrom: others, mayCopy: mayCopy) }
     }
 
     /// The first few entries whose files can be linked.

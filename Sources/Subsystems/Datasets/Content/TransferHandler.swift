@@ -260,8 +260,9 @@ struct TransferHandler: Sendable {
         order.base = UInt32(base ?? 0)
         let node = try await member(request.node)
         let reply = try await send(order, to: node)
+        guard JobFiles.isDigest(reply.manifest) else { throw RPCFailure(.conflict, "node \(node) named no manifest") }
         let content = DatasetContent(
-            manifest: request.manifest,
+            manifest: reply.manifest,
             size: .bytes(Int64(clamping: reply.sizeBytes)),
             fileCount: Int(clamping: reply.fileCount),
             origin: origin

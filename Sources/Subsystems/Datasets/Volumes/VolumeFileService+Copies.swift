@@ -16,7 +16,7 @@ import Waiting
 
 // Saves a volume as a version of a dataset, and restores it from one. No file passes through the user's machine.
 extension VolumeFileService {
-    private static let lossWarning = "a dataset keeps no owners, times, hard links or modes other than 'executable'"
+    private static let lossWarning = "a dataset keeps no owners, hard links or modes other than 'executable'"
 
     func copy(_ wire: WireVolumeTicket, _ replies: Replies<WireVolumeCopyReply>) async throws {
         let progress = Progress()
@@ -58,17 +58,17 @@ extension VolumeFileService {
             return (tree, entries, skipped)
         }
         guard listed.contains(where: \.isFile) else { throw VolumeTree.nothingToSave }
-        let manifest = try await onStorage(of: permit) { proceed in
+        let read = try await onStorage(of: permit) { proceed in
             let total: Int64 = listed.reduce(0) { $0 + min($1.size, 1 << 43) }
-            var entries = try SourceFolder(tree.root).hashed(listed) {
+            let entries = try SourceFolder(tree.root).hashed(listed) {
                 progress.update($0, of: total)
                 try proceed()
             }
-            for index in entries.indices { entries[index].stamp = "" }
             return try Manifest(entries: entries)
         }
         // Files may have been withdrawn meanwhile.
         let dataset = try await content.writableDataset(name.rawValue, by: user)
+        let manifest = try await content.nextVersion(read, of: dataset)
         if !request.allowWithdrawn { try dataset.refuseWithdrawnFiles(in: manifest) }
         try await content.storeContent(manifest, of: dataset) { target, missing, requireSpace in
             progress.update(0, of: missing.size(in: manifest))
@@ -145,6 +145,7 @@ extension VolumeFileService {
         }
         try writer.finish()
         try await onStorage(of: permit, timeout: longTimeout) { proceed in
+            target.applyTimes()
             let rights = try InheritedRights(of: permit.tree().root)
             // Backwards, so that a folder is changed after its content.
             for entry in manifest.entries.reversed() {

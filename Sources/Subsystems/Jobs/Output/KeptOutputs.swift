@@ -175,6 +175,7 @@ package struct KeptOutputs: Sendable {
             case .file:
                 piece.kind = .file
                 piece.sizeBytes = UInt64(clamping: entry.status.size.rawValue)
+                piece.modifiedUnixNanoseconds = entry.status.modified.rawValue
             }
             try await emit(piece)
             guard piece.kind == .file, !order.withoutData else { continue }
@@ -277,7 +278,13 @@ package struct KeptOutputs: Sendable {
             ]
             try writer.withLock { writer in
                 guard piece.kind != .more else { return try writer.append(Array(piece.data)) }
-                try writer.add(kinds[piece.kind] ?? .other, at: piece.path, mode: piece.mode, bytes: Array(piece.data))
+                try writer.add(
+                    kinds[piece.kind] ?? .other,
+                    at: piece.path,
+                    mode: piece.mode,
+                    modified: Timestamp(rawValue: piece.modifiedUnixNanoseconds),
+                    bytes: Array(piece.data)
+                )
             }
         }
     }

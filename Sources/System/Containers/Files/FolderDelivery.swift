@@ -10,7 +10,7 @@ internal import LinuxSystem
 /// stops publishing files.
 struct FolderDelivery {
     let unixUser: UnixUser
-    /// The modification time to give the copies.
+    /// The modification time to give the copies; nil for those of the originals.
     var modified: Timestamp?
     var permit: WritePermit?
     /// What to append to the name of a copy whose place is taken; nil replaces the file.
@@ -108,6 +108,7 @@ struct FolderDelivery {
 
     private func write(_ source: String, to temporary: String, mode: UInt32, named path: String) throws {
         let file = try OwnedDescriptor(opening: source, O_RDONLY | O_NOFOLLOW)
+        let modified = modified ?? FileSystem.status(source)?.modified
         try unixUser.withCredentials {
             let copy = try FileSystem.create(temporary, mode: mode & 0o755 | 0o600)
             try file.copy(to: copy, path: path)

@@ -27,8 +27,6 @@ package struct ContainerFile: Sendable, Equatable {
     package var content: Content
     /// Whether the source of a copy is not needed afterwards.
     package var mayBeMoved = false
-    /// The modification times for the files of a copy, by their paths in it, each with a leading slash.
-    package var times: [String: Timestamp] = [:]
 
     package init(_ content: Content, at target: String) {
         self.content = content
@@ -88,14 +86,17 @@ struct LayerWriter: Sendable {
             try FileSystem.link(layer + target, to: destination)
         case .bytes(let bytes, let mode): try makeFile(target, in: layer, mode: mode).write(bytes, path: file.target)
         case .copy(let source), .shared(let source):
-            for entry in try FileSystem.tree(at: source) {
+            let entries = try FileSystem.tree(at: source)
+            for entry in entries {
                 let origin = source + entry.path
                 let path = target + entry.path
                 if file.mayBeMoved, entry.status.kind == .file, try move(origin, to: path, in: layer) { continue }
                 try put(origin, entry.status, at: path, in: layer)
             }
             // Afterwards, because each new entry changes the time of its folder.
-            for (path, time) in file.times { FileSystem.setModificationTime(time, of: layer + target + path) }
+            for entry in entries.dropFirst() {
+                FileSystem.setModificationTime(entry.status.modified, of: layer + target + entry.path)
+            }
         }
     }
 

@@ -125,9 +125,6 @@ struct VolumeFiller: Sendable {
             try await withDraft { draft in
                 for entry in entries where entry.status.kind != .other {
                     try Self.copy(source + entry.path, entry.status, to: draft + entry.path, as: owners(entry.status))
-                    if entry.status.kind == .file {
-                        FileSystem.setModificationTime(entry.status.modified, of: draft + entry.path)
-                    }
                 }
             } commit: { draft in
                 try FileSystem.move(draft, to: complete)
@@ -314,6 +311,7 @@ struct VolumeFiller: Sendable {
             try FileSystem.createFolder(path, mode: 0o700)
         } else {
             try OwnedDescriptor(opening: source, O_RDONLY).copy(to: FileSystem.create(path, mode: 0o600), path: path)
+            FileSystem.setModificationTime(status.modified, of: path)
         }
         try setOwner(owner, of: path)
         // An agent without root must be able to fill a folder and to rename it.

@@ -152,6 +152,9 @@ class Dataset(_Store):
             with open(target, "wb", opener=lambda name, flags: os.open(name, flags, mode)) as file:
                 if copy(read, file, report) != entry.get("sha256"):
                     raise Error(f"{entry['path']} of {self.name} has arrived damaged; fetch it again")
+            if modified := entry.get("modifiedUnixSeconds"):
+                with contextlib.suppress(OSError):
+                    os.utime(target, (modified, modified))
 
         for batch in _batches(files):
             if len(batch) == 1:

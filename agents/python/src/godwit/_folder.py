@@ -173,8 +173,7 @@ class _Scan:
         else:
             content, size = digest(local)
             entry |= {"sha256": content, "sizeBytes": size, "kind": "executable" if is_executable(local) else "file"}
-            if rules.is_project:
-                entry["modifiedUnixSeconds"] = local.stat().st_mtime
+            entry["modifiedUnixSeconds"] = local.stat().st_mtime
         if self._fetched.files.get(path) == content and not is_asked_for:
             self.results.append(path)
             return

@@ -141,6 +141,39 @@ def versions(cluster: Cluster) -> None:
     eventually("the deletion of its files", lambda: not stored(cluster, "scans/*"))
 
 
+def file_times(cluster: Cluster) -> None:
+    """Mounts, copies, outputs and downloads have the files' times; new times alone make no version."""
+    ada, folder = User(cluster, "ada"), cluster.folder / "sources" / "timed"
+    folder.mkdir(parents=True)
+
+    def write(name: str, content: str, seconds: int) -> None:
+        (folder / name).write_text(content)
+        os.utime(folder / name, (seconds, seconds))
+
+    def expect_times(*seconds: int) -> None:
+        datasets = [{"name": "timed", "to": "/data"}, {"name": "timed", "to": "/copy", "copy": True}]
+        files = [{"from": str(folder), "to": "/files"}]
+        output = {"dataset": "timed-out", "paths": ["/copy/*"]}
+        script = "stat -c %Y /data/* /copy/* /files/*"
+        said = run(ada, "timed", "south1", script, datasets=datasets, files=files, output=output)
+        local = [int(path.stat().st_mtime) for path in sorted(folder.iterdir())]
+        expect([int(word) for word in said.split()] == [*seconds, *seconds, *local], said)
+        for dataset in ("timed", "timed-out"):
+            expect_download(ada, dataset, folder)
+            found = tuple(path.stat().st_mtime for path in sorted((cluster.folder / "copy").iterdir()))
+            expect(found == seconds, f"the download of {dataset} has the times {found}")
+
+    write("a", "same", 2000)
+    write("b", "other", 1000)
+    ada.run(f"dataset create timed {folder}")
+    expect_times(2000, 1000)
+    write("a", "same", 3000)
+    expect(ada.ask(f"dataset update timed {folder}").get("unchanged"), "a new time made a new version")
+    write("b", "same", 4000)
+    expect("transferredBytes" not in ada.ask(f"dataset update timed {folder}"), "known content was sent")
+    expect_times(2000, 4000)
+
+
 def mistakes(cluster: Cluster) -> None:
     """Bad sources and targets are refused, and so are users without the grant."""
     ada, bo, folder = User(cluster, "ada"), User(cluster, "bo"), sample(cluster, "odd")
@@ -449,5 +482,5 @@ def file_names(cluster: Cluster) -> None:
     expect(MARKER not in "".join(texts), "a file's name is shown")
 
 
-CHECKS = (prepare, versions, mistakes, resumption, restricted, output, migration, shared_folder, bucket, withdrawal)
-CHECKS += (repair, small_disk, damage, eviction, autoscaling, file_names)
+CHECKS = (prepare, versions, file_times, mistakes, resumption, restricted, output, migration, shared_folder, bucket)
+CHECKS += (withdrawal, repair, small_disk, damage, eviction, autoscaling, file_names)
