@@ -440,7 +440,7 @@ let layers: [[Target]] = [
         tests("JobsTests", ["AgentTestSupport", logging, nio]),
         tests("SubsystemsTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["Ignore"]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
-        tests("FeaturesTests", ["Builds", "Scans", "AWSOverflow"]),
+        tests("FeaturesTests", ["Builds", "Scans", "AWSOverflow", "Courses"]),
         tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
         tests("ClusterSetupTests", ["YAML", "ClusterSetup", protobuf]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),

@@ -1,6 +1,5 @@
 import ClusterState
 import JobModel
-import Placement
 import Replication
 import SubsystemCore
 

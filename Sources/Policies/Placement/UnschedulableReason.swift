@@ -257,7 +257,9 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// The label of a node that takes no jobs because it has reached a limit of the kernel.
     package static let kernelLimitLabel = Label(key: "godwit-kernel", value: "exhausted")
 
-    static func isDiskFull(_ record: NodeRecord) -> Bool { record.label(fullDiskLabel.key) == fullDiskLabel.value }
+    package static func isDiskFull(_ record: NodeRecord) -> Bool {
+        record.label(fullDiskLabel.key) == fullDiskLabel.value
+    }
 
     /// Whether a node would refuse to start a job's container.
     ///

@@ -1,4 +1,4 @@
-package import JobModel
+internal import JobModel
 internal import Glibc
 internal import LinuxSystem
 

@@ -1,8 +1,9 @@
 import Foundation
-import JobFile
 import JobModel
 import Testing
 import YAML
+
+@testable import Courses
 
 struct CourseFileTests {
     private func read(_ text: String) throws(DocumentProblems) -> CourseFile {

@@ -1,9 +1,9 @@
-package import JobModel
+import JobModel
 
 /// How much of a course's exercises one student has done.
-package struct CourseProgress: Sendable, Equatable {
+struct CourseProgress: Sendable, Equatable {
     /// For each exercise and each of its steps, how much of the step's count is done.
-    package private(set) var done: [[Int]]
+    private(set) var done: [[Int]]
 
     /// Matches a student's activities with the steps.
     ///
@@ -14,7 +14,7 @@ package struct CourseProgress: Sendable, Equatable {
     ///   - course: the course.
     ///   - tallies: how often the student did what.
     ///   - leftRunning: the names of the student's work that has not ended.
-    package init(in course: Course, tallies: [ActivityTally], leftRunning: [String]) {
+    init(in course: Course, tallies: [ActivityTally], leftRunning: [String]) {
         var unused: [Activity.Action: Int] = [:]
         var unusedByName: [Activity.Action: [String: Int]] = [:]
         for tally in tallies {
@@ -45,7 +45,7 @@ package struct CourseProgress: Sendable, Equatable {
     }
 
     /// The done part of some steps, from 0 to 100; it is rounded down, so that 100 means all.
-    package static func percent(done: some Sequence<Int>, of steps: [Course.Step]) -> Int {
+    static func percent(done: some Sequence<Int>, of steps: [Course.Step]) -> Int {
         100 * done.reduce(0, +) / max(1, steps.reduce(0) { $0 + $1.count })
     }
 }

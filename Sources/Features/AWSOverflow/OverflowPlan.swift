@@ -1,10 +1,11 @@
-package import ClusterState
-package import JobModel
+import ClusterState
+import JobModel
+import Placement
 
 /// Decides which waiting calls of functions go to AWS, and through which node.
 ///
 /// It only remembers since when it has seen a call wait, so a new leader can start with an empty plan.
-package struct OverflowPlan: Sendable {
+struct OverflowPlan: Sendable {
     /// How long the scheduler gets to place a call before it counts as waiting.
     private static let schedulerTime = Duration.seconds(1)
 
@@ -27,10 +28,10 @@ package struct OverflowPlan: Sendable {
 
     private var waiting: [JobID: Waiting] = [:]
 
-    package init() {}
+    init() {}
 
     /// The commands of one pass.
-    package mutating func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
+    mutating func commands(_ state: ClusterState, suspects: Set<NodeID> = [], now: Timestamp) -> [Command] {
         let earlier = waiting
         waiting = [:]
         var due: [(call: JobRecord, reason: String)] = []

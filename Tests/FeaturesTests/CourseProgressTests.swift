@@ -1,6 +1,7 @@
-import ClusterState
 import JobModel
 import Testing
+
+@testable import Courses
 
 struct CourseProgressTests {
     private func done(

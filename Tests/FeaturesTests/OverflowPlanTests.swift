@@ -3,11 +3,35 @@ import JobModel
 import Placement
 import Testing
 
+@testable import AWSOverflow
+
 /// Calls go to AWS when they would be late, within the budget, and never with restricted data.
 struct OverflowPlanTests {
+    private struct Bench {
+        static let start = Timestamp(seconds: 1_700_000_000)
+        static let node = NodeID(rawValue: "node1")
+        static func at(_ seconds: Double) -> Timestamp { start + .seconds(seconds) }
+
+        var state = ClusterState()
+
+        @discardableResult
+        mutating func apply(_ command: Command) -> Acceptance? {
+            let outcome = state.apply(command)
+            #expect(outcome.refusal == nil)
+            return outcome.acceptance
+        }
+
+        @discardableResult
+        mutating func plan(at seconds: Double) -> [Command] {
+            let commands = Placement.plan(state, suspects: [], now: Self.at(seconds))
+            for command in commands { apply(command) }
+            return commands
+        }
+    }
+
     private var bench = Bench()
     private var plan = OverflowPlan()
-    private static let function = Bench.id(1)
+    private static let function = JobID(rawValue: "job1aaaaaaaa")
 
     private var calls: [JobRecord] { Array(bench.state.jobs(in: .children(of: Self.function))) }
     private var places: [CallPlace?] { calls.map { $0.specification.function?.remotePlace } }
@@ -27,7 +51,17 @@ struct OverflowPlanTests {
         offer.monthBudget = 100
         offer.lambdaPrice = 60
         changeOffer(&offer)
-        bench.node(1) { $0.labels = [offer.label] }
+        var node = NodeRegistration(
+            node: Bench.node,
+            member: 1,
+            site: SiteID(rawValue: "north"),
+            address: "10.0.0.1:7420",
+            vcpus: 4,
+            memory: .gibibytes(8),
+            time: Bench.start
+        )
+        node.labels = [offer.label]
+        bench.apply(.node(.registerNode(node)))
         var job = JobSpecification(name: "pose", kind: .batch, image: .rootArchive(path: "/r.tar"))
         job.resources.cpus = 4
         job.scheduling.timeLimit = .seconds(60)
@@ -35,7 +69,12 @@ struct OverflowPlanTests {
         job.function = FunctionSettings()
         job.function?.runOn = CallPlace.allCases
         change(&job)
-        var submission = Submission(id: Self.function, specification: job, submitter: Bench.user, time: Bench.start)
+        var submission = Submission(
+            id: Self.function,
+            specification: job,
+            submitter: UserID(rawValue: "ada"),
+            time: Bench.start
+        )
         bench.apply(.function(.applyFunction(submission, skipped: nil)))
         submission.specification = job.call(FunctionCall(inputs: []))
         let origin = FunctionCommand.Origin.trigger(objects: [], names: [], backlog: 0)
@@ -73,7 +112,7 @@ struct OverflowPlanTests {
     @Test(arguments: [(600, 0), (50, 5)])
     mutating func onlyTheCallsThatWouldBeLateLeave(deadline: Int, leaving: Int) {
         begin(calls: 10, deadline: deadline) { _ in }
-        bench.apply(.job(.assign(job: Self.function.child(1), node: Bench.node(1), reason: "", time: Bench.start)))
+        bench.apply(.job(.assign(job: Self.function.child(1), node: Bench.node, reason: "", time: Bench.start)))
         pass(at: 0)
         #expect(places.allSatisfy { $0 == nil }, "the scheduler has not had its turn")
         pass(at: 1, 2)
@@ -93,8 +132,8 @@ struct OverflowPlanTests {
         let killed = ContainerExit.signalled(number: 9, isOutOfMemory: false)
         begin(calls: 1) { _ in }
         let id = Self.function.child(1)
-        bench.apply(.job(.assign(job: id, node: Bench.node(1), reason: "", time: Bench.start)))
-        bench.apply(.job(.begin(job: id, node: Bench.node(1), time: Bench.start)))
+        bench.apply(.job(.assign(job: id, node: Bench.node, reason: "", time: Bench.start)))
+        bench.apply(.job(.begin(job: id, node: Bench.node, time: Bench.start)))
         try runFirst(from: 0, to: 60, killed)
         bench.plan(at: 61)
         #expect(first?.assignedNode == nil)
@@ -123,7 +162,7 @@ struct OverflowPlanTests {
         pass(at: 4, 6)
         bench.plan(at: 6)
         #expect(places == [nil])
-        #expect(first?.assignedNode == Bench.node(1))
+        #expect(first?.assignedNode == Bench.node)
     }
 
     @Test mutating func theBudgetSetsTheTimeLimitAsideAndChargesTheRunTime() throws {
@@ -168,7 +207,7 @@ struct OverflowPlanTests {
         let send = FunctionCommand.sendCall(
             job: call.id,
             place: .lambda,
-            node: Bench.node(1),
+            node: Bench.node,
             attempt: RemoteAttempt(call.specification, in: .lambda, AWSOffer()),
             reason: "it is late",
             time: Bench.at(3)

@@ -1,17 +1,17 @@
-package import JobModel
+import JobModel
 
 /// The file in which a teacher describes the exercises and lessons of a course.
-package struct CourseFile: Sendable {
+struct CourseFile: Sendable {
     /// The size limit of a file in bytes, which also bounds the course in the replicated state.
-    package static let byteLimit = 64 << 10
+    static let byteLimit = 64 << 10
 
     /// The course, without its ``Course/seat``.
-    package let course: Course
+    let course: Course
     /// The name of the workspace template for the lessons; nil without lessons.
-    package let template: String?
+    let template: String?
 
     /// Reads a document, or throws all of its problems.
-    package init(_ document: DocumentNode) throws(DocumentProblems) {
+    init(_ document: DocumentNode) throws(DocumentProblems) {
         var parser = CourseParser()
         parser.read(document)
         guard parser.reader.problems.isEmpty else { throw DocumentProblems(parser.reader.problems) }
