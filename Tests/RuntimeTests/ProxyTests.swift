@@ -155,9 +155,10 @@ struct ProxyTests {
             try await before.close()
             let client = try await ClientBootstrap(group: group).connect(host: address, port: 8779).get()
             defer { client.close(promise: nil) }
+            // A refused attempt is in flight for only microseconds, but it is counted.
             try await ClusterBench.until {
                 let sample = await proxy.sample()?["a"]
-                return sample?.servers["x"]?.inFlight == 1 || sample?.waiting == 1
+                return sample?.servers["x"]?.requests ?? 0 > 0 || sample?.waiting == 1
             }
 
             configuration.pools[0].servers[0].isEnabled = false
