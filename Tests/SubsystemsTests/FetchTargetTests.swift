@@ -1,3 +1,4 @@
+import ClusterModel
 import DatasetFiles
 import Digests
 import Foundation
@@ -19,13 +20,15 @@ struct FetchTargetTests {
         inputs: [String: String] = [:],
         overwrites: Bool = false,
         cutAfter: Int = .max,
+        modified: Timestamp? = nil,
         meanwhile: () throws -> Void = {}
     ) throws -> Int {
         try FileSystem.removeAll(scratch.folder + "/version")
         let version = try UserFolder(scratch.folder + "/version", files)
         for (path, target) in links { try version.link(path, to: target) }
         let source = SourceFolder(try PathDescriptor(version.root))
-        let manifest = try source.manifest { _, _ in }
+        for path in files.keys { FileSystem.setModificationTime(modified ?? .epoch, of: "\(version.root)/\(path)") }
+        let manifest = try source.manifest(keepingTimes: modified != nil) { _, _ in }
         var run = FetchedRun(id: manifest.digest, name: "fit", isGood: isGood, isWhole: true)
         run.inputs = try inputs.mapValues { try RunningDigest.of(text: $0) }
         let target = try FetchTarget(project.root, manifest: manifest, of: run, overwrites: overwrites)
@@ -46,6 +49,16 @@ struct FetchTargetTests {
         let previous = ["a", "b", "old", "kind"].map { project[".godwit/previous/before-fit/out/" + $0] }
         #expect(previous == ["1", "same", "1", "1"])
         #expect(try project.snapshot().0.manifest.digest == before)
+    }
+
+    @Test func `Equal files get the new time, and the earlier result keeps its own`() throws {
+        func time(_ path: String) -> Timestamp? { FileSystem.status("\(project.root)/\(path)")?.modified }
+        let (first, second) = (Timestamp(seconds: 1000), Timestamp(seconds: 3000))
+        FileSystem.setModificationTime(Timestamp(seconds: 2000), of: project.root + "/train.py")
+        try fetch(["out/a": "1", "out/b": "same", "train.py": "code"], modified: first)
+        #expect(time("train.py") == Timestamp(seconds: 2000))
+        try fetch(["out/a": "2", "out/b": "same", "train.py": "code"], modified: second)
+        #expect(["train.py", "out/b", ".godwit/trash/before-fit/out/b"].map(time) == [second, second, first])
     }
 
     @Test func `Edited and own files stop the whole fetch, unless it overwrites`() throws {

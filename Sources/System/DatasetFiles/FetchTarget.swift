@@ -33,6 +33,8 @@ package final class FetchTarget {
     private var changes: [Change] = []
     /// The files of earlier fetches that the version has too.
     private var shared: [String] = []
+    /// The user's own files that the version has with the same content and a later time, such as a stamp of make.
+    private var touched: [String] = []
     /// The other files of the results that this one takes the place of, unless they were edited.
     private var stale: [(path: String, status: FileSystem.Status)] = []
     private var replacesEdits = false
@@ -123,7 +125,7 @@ package final class FetchTarget {
             }
             guard run.isGood, run.isWhole else { return }
             for path in shared { record.assign(path, to: run) }
-            let unchanged = Set(shared)
+            let unchanged = Set(shared + touched)
             for entry in manifest.entries where unchanged.contains(entry.path) {
                 guard let time = entry.modified else { continue }
                 try inPlace(of: entry.path) { FileSystem.setModificationTime(time, of: $0) }
@@ -140,7 +142,7 @@ package final class FetchTarget {
         guard !stale.isEmpty || changes.contains(where: { $0.before != nil }) else { return nil }
         let previous = try PreviousFiles(in: recordFolder, before: run, isDisposable: stale.isEmpty && !replacesEdits)
         previousFolder = "\(FetchRecord.folderName)/\(previous.name)"
-        for path in shared where run.isWhole { try inPlace(of: path) { try previous.share($0, as: path) } }
+        for path in shared where run.isWhole { try inPlace(of: path) { try previous.copy($0, as: path) } }
         for (path, status) in stale {
             try inPlace(of: path) { if FileSystem.status($0) == status { try previous.take($0, as: path) } }
         }
@@ -201,7 +203,11 @@ package final class FetchTarget {
                 let content = content(of: entry.path, status)
                 if content == entry.content, (status.kind == .file) == entry.isFile {
                     unchangedCount += 1
-                    if record.files[entry.path] == content { shared.append(entry.path) }
+                    if record.files[entry.path] == content {
+                        shared.append(entry.path)
+                    } else if let time = entry.modified, time > status.modified {
+                        touched.append(entry.path)
+                    }
                     continue
                 }
                 if content == nil || content != record.files[entry.path] {

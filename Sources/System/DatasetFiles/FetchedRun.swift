@@ -64,18 +64,22 @@ struct PreviousFiles {
         if unsafe rename(place, target) == 0 { return }
         guard errno == EXDEV else { throw SystemError.last("move aside", place) }
         // The file is below a mount point.
+        try copy(place, as: path)
+        guard unsafe unlink(place) == 0 else { throw SystemError.last("move aside", place) }
+    }
+
+    /// Adds a file or link that both results have; a hard link would change with the new result.
+    func copy(_ place: String, as path: String) throws {
+        let target = try prepare(path)
         if let link = FileSystem.linkTarget(place) {
             guard unsafe symlink(link, target) == 0 else { throw SystemError.last("move aside", place) }
         } else if let status = FileSystem.status(place), status.kind == .file {
             let copy = try FileSystem.create(target, mode: status.mode & 0o777)
             try OwnedDescriptor(opening: place, O_RDONLY | O_NOFOLLOW).copy(to: copy, path: place)
+            FileSystem.setModificationTime(status.modified, of: target)
             try copy.synchronize(path: place)
         }
-        guard unsafe unlink(place) == 0 else { throw SystemError.last("move aside", place) }
     }
-
-    /// Adds a file that both results have, if the file system can do so without a copy.
-    func share(_ place: String, as path: String) throws { _ = FileSystem.hardLink(try prepare(path), to: place) }
 
     private func prepare(_ path: String) throws -> String {
         try FileSystem.createFolder(FileSystem.parent(of: "\(root)/\(path)"))

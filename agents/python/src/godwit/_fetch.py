@@ -161,15 +161,21 @@ class _Merge:
         for path in stale + taken + shared:
             (self.previous / path).parent.mkdir(parents=True, exist_ok=True)
         for path in shared:
-            # Both results have the file, and a copy could be large.
-            with contextlib.suppress(OSError):
-                os.link(self.root / path, self.previous / path)
+            # Both results have the file. A hard link would change with the new result.
+            shutil.copy2(self.root / path, self.previous / path, follow_symlinks=False)
         for path in stale + taken:
             shutil.move(self.root / path, self.previous / path)
         parents = {path[: found.start()] for path in stale for found in re.finditer("/", path)}
         for path in sorted(parents & self.record.folders - self.folders, reverse=True):
             with contextlib.suppress(OSError):
                 (self.root / path).rmdir()
+
+    def _is_touched(self, path: str) -> bool:
+        """Whether the results have a local file with the same content and a later time, such as a stamp of make."""
+        local, entry = self.root / path, self.entries[path]
+        if kind_of(local) != "file" or entry.get("modifiedUnixSeconds", 0) <= local.stat().st_mtime:
+            return False
+        return self._local(path)[1] == _content(entry)
 
     def plan(self) -> list[str]:
         """The paths to write, parents first. Raises if one of them holds something of the user's."""
@@ -216,7 +222,7 @@ class _Merge:
                     self.record.files[path] = _content(entry)
                     self.record.runs[path] = self.run.id
             self.record.runs |= dict.fromkeys(shared, self.run.id)
-            for path in written + shared:
+            for path in written + shared + [path for path in unchanged if self._is_touched(path)]:
                 if modified := self.entries[path].get("modifiedUnixSeconds"):
                     with contextlib.suppress(OSError):
                         os.utime(self.root / path, (modified, modified))
