@@ -150,6 +150,10 @@ class Driver:
 
     def expect_uninvolved(self, work: Callable[[], object]) -> float:
         """The idle worker neither stores nor writes anything during the work; returns its received bytes a second."""
+        # In a large cluster, the sizes of sites wait for a worker's next update, which must not come during the work.
+        label = f"update{time.monotonic_ns()}"
+        self.cluster.admin("node", "label", self.idle.name, f"settled={label}")
+        eventually("the idle worker's update", lambda: workers.files_with(self.idle, label))
         files, received, began = workers.file_versions(self.idle), workers.traffic(self.idle)[0], time.monotonic()
         leaders = workers.count_logged(self.idle, "view.following")
         work()
