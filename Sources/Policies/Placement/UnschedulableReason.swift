@@ -257,6 +257,7 @@ package enum UnschedulableReason: Sendable, Equatable {
     /// The label of a node that takes no jobs because it has reached a limit of the kernel.
     package static let kernelLimitLabel = Label(key: "godwit-kernel", value: "exhausted")
 
+    /// Whether a node takes no jobs because its disk is full.
     package static func isDiskFull(_ record: NodeRecord) -> Bool {
         record.label(fullDiskLabel.key) == fullDiskLabel.value
     }
