@@ -75,7 +75,12 @@ struct LimitCheckpointTests {
     @Test func aCheckpointThatHangsIsGivenUp() async throws {
         let (bench, id, end) = try await running()
         let dump = bench.host.hold(.dump)
-        await bench.advance(500)
+        await bench.advance(20)
+        // In large steps, because the dump's own timeout runs in real time.
+        for _ in 0..<20 {
+            bench.time.advance(.seconds(19))
+            await bench.advance(1)
+        }
         #expect(bench.host.container(bench.key(id))?.alarm?.end == end)
         dump.open()
         await bench.stop()
