@@ -107,7 +107,8 @@ def control(world: World) -> None:
     job.expect_counting()
     job.do("pause")
     shell = processes("sh", "/tmp/mark")[0]
-    eventually("the pause", lambda: (shell / "stat").read_text().split()[2] in "Tt")
+    # After vfork, a shell waits for its stopped child in state D.
+    eventually("the pause", lambda: (shell / "stat").read_text().split()[2] in "TtD")
     job.do("resume")
     job.expect_counting()
     expect(job.do("exec", "--", "sh", "-c", "cat /tmp/mark; exit 4", status=4) == "up\n", "`job exec` sees other files")
