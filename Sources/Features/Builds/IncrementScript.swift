@@ -9,6 +9,8 @@ struct IncrementScript {
     static let lastImageFolder = "/godwit/last"
     /// How many builds in a row may each add a layer to an environment.
     private static let depthLimit = 16
+    /// The most bytes of compressed layers in an image, since each later build compresses them again.
+    private static let compressedByteLimit = 128 << 20
 
     private let increment: Recipe.Increment
     private let isForced: Bool
@@ -39,15 +41,21 @@ struct IncrementScript {
 
     /// Exports only the layers that the last image lacks, or else runs `wholeExport`; both set `$digest`.
     ///
-    /// buildah skips a blob that it finds in its destination. The node adds the others when it stores the image.
+    /// buildah skips an uncompressed blob that it finds in its destination, and compresses the other layers. The node
+    /// adds the skipped blobs when it stores the image.
     func export(otherwise wholeExport: String) -> String {
         """
+        written=0
         if [ "$depth" -gt 0 ] && [ -e "\(Self.lastImageFolder)/blobs/sha256/${lastDigest#sha256:}" ]; then
             ln -s \(Self.lastImageFolder)/blobs/sha256/* blobs/sha256/
-            buildah push -q --compression-level 0 --format oci --digestfile /tmp/digest "$image" oci:.
+            buildah push -q --compression-level 1 --format oci --digestfile /tmp/digest "$image" oci:.
             read -r digest </tmp/digest || :
-            for blob in blobs/sha256/*; do [ ! -L "$blob" ] || rm "$blob"; done
-        else
+            for blob in blobs/sha256/*; do
+                if [ -L "$blob" ]; then rm "$blob"; else written=$((written + $(wc -c <"$blob"))); fi
+            done
+        fi
+        if [ "$written" -eq 0 ] || [ "$written" -gt \(Self.compressedByteLimit) ]; then
+            rm -f blobs/sha256/*
             \(wholeExport)
         fi
         echo "$image $digest $base $depth $marks" >\(note)

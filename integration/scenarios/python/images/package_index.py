@@ -29,11 +29,13 @@ def write(folder: Path, files: Files) -> Path:
     return folder
 
 
-def wheel(name: str, version: int = 1) -> Files:
+def wheel(name: str, version: int = 1, data: bytes = b"") -> Files:
     content = io.BytesIO()
     with zipfile.ZipFile(content, "w") as archive:
         information = f"{name}-{version}.dist-info"
         archive.writestr(f"{name}.py", f"VERSION = {version}\n")
+        if data:
+            archive.writestr(f"{name}.bin", data)
         archive.writestr(f"{information}/METADATA", f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n")
         archive.writestr(f"{information}/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n")
         archive.writestr(f"{information}/RECORD", "")

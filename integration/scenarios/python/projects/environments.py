@@ -11,13 +11,14 @@ from cluster import Cluster
 from delivery.repositories import GitServer, Repository
 from expectations import expect, expect_equal
 from images.jobs import restart
-from images.package_index import mirror_setting, serve_index
+from images.package_index import mirror_setting, serve_index, wheel, write
 from laptops.laptop import laptop_of
 from projects.workstation import Project, python_project
 
 PROJECT = "[project]\nname = 'fit'\nversion = '1'\nrequires-python = '>=3.11'\ndependencies = ['served']\n"
 SETUPTOOLS = "[build-system]\nrequires = ['setuptools', 'setuptools-scm']\nbuild-backend = 'setuptools.build_meta'\n"
 SERVED = "import served; print(served.VERSION)"
+SUMS = 'for name; do sha256sum $(python -c "import $name; print($name.__file__[:-2])")bin | cut -c-64; done'
 UV_LOCK = """version = 1
 requires-python = ">=3.11"
 
@@ -78,6 +79,25 @@ def added_package(cluster: Cluster) -> None:
         folder.write({"requirements.txt": names.replace(" ", "\n")})
         output, errors = folder.run("--", "python", "-c", code)
         expect_equal("the packages", (output.strip(), "continues from the last" in errors), (names, is_added))
+
+
+def added_bytes(cluster: Cluster) -> None:
+    """Added layers are compressed until they are too large for that, and the packages arrive whole in both cases."""
+    folder = project(cluster, "sized", {})
+    contents = {"first": b"1", "text": b"word " * (2 << 20), "noise": os.urandom(129 << 20), "last": b"4"}
+    digests, sizes = {}, {}
+    for name, data in contents.items():
+        ((path, content),) = wheel(name, data=data).items()
+        write(serve_index(cluster)[0] / name, {path.removeprefix("wheels/"): content})
+        digests[name] = hashlib.sha256(data).hexdigest()
+        folder.write({"requirements.txt": "\n".join(digests)})
+        output = folder.run("--", "sh", "-c", SUMS, "sh", *digests)[0]
+        expect_equal("the installed data", output.split(), list(digests.values()))
+        datasets = json.loads(folder.godwit("dataset", "list", "--personal", "--output", "json")[0])["datasets"]
+        (image,) = (found["versions"][0] for found in datasets if found["name"].endswith("~sized-image"))
+        sizes[name] = int(image["sizeBytes"])
+    expect(sizes["text"] - sizes["first"] < 1 << 20, f"10 MiB of text were not compressed: {sizes}")
+    expect(sizes["noise"] - sizes["first"] > 139 << 20, f"the large image still has compressed layers: {sizes}")
 
 
 def local_source(cluster: Cluster) -> None:
@@ -175,6 +195,6 @@ def file_times(cluster: Cluster) -> None:
 
 
 CHECKS = (
-    *(uv_lock, added_package, local_source, version_and_list, version_from_elsewhere),
+    *(uv_lock, added_package, added_bytes, local_source, version_and_list, version_from_elsewhere),
     *(poetry, script, entry_point, file_times),
 )
