@@ -140,8 +140,12 @@ package struct ExitDiagnosis: Sendable, Equatable {
     /// Explains the exit codes that have a conventional meaning in shells and container runtimes.
     private static func meaning(ofExitCode code: Int32, _ logs: String) -> String {
         switch code {
-        case 126: ": the command is there but cannot be executed; check its permissions and its `#!` line"
-        case 127: ": the command, or a loader or library that it needs, was not found; check `command` and the image"
+        case 126:
+            ": the command is there but cannot be executed; check its permissions and its `#!` line, "
+                + "and that no script has Windows line endings"
+        case 127:
+            ": the command, or a loader or library that it needs, was not found; check `command` and the image, "
+                + "and that no script has Windows line endings"
         case 129...192: ": a process in it was ended by \(name(ofSignal: code - 128))"
         default: "; its own messages say why, \(logs)"
         }
