@@ -120,9 +120,14 @@ final class FileAttacher {
             source = selection.files
             if let warning = selection.warning { submission.report(.warning(warning)) }
         }
-        var upload = Upload(path: path, isFolder: status.kind == .folder, files: source)
+        var upload = Upload(path: path, form: attachment.isFolder ? .archive : .file, files: source)
         try await submission.whileHashing(path) { try await upload.computeDigest() }
         attachment.sha256 = upload.digest
+        if isApplied, need == .input, attachment.isFolder {
+            var content = Upload(path: path, form: .archiveWithoutTimes, files: source)
+            try await submission.whileHashing(path) { try await content.computeDigest() }
+            attachment.contentSha256 = content.digest
+        }
         if scope == .content { try await upload.send(for: submission) }
         return attachment
     }

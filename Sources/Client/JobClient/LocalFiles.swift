@@ -48,19 +48,20 @@ package struct LocalFiles: SubmitterFiles {
 
     package func stream(
         _ path: String,
-        isFolder: Bool,
+        as form: StreamForm,
         from offset: UInt64,
         _ take: ([UInt8]) async throws -> Void
     ) async throws {
         do {
-            guard isFolder else {
+            guard form != .file else {
                 let file = try OwnedDescriptor(opening: path, O_RDONLY)
                 try file.seek(to: Int64(clamping: offset))
                 while case let bytes = try file.read(upTo: 256 << 10), !bytes.isEmpty { try await take(bytes) }
                 return
             }
             // The archive must be reproducible, because it is created once for the digest and again for the upload.
-            let tarOptions = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
+            var tarOptions = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
+            if form == .archiveWithoutTimes { tarOptions.append("--mtime=@0") }
             let selection = members[path] == nil ? ["."] : ["--no-recursion", "--null", "--files-from", "-"]
             let tar = try AttachedProgram(
                 ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path] + selection)

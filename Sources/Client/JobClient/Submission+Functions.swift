@@ -41,7 +41,7 @@ extension Submission {
             guard submitter.files.status(path)?.kind == .file else {
                 throw RPCFailure.local("there is no file \(path); to send a folder, pack it into an archive")
             }
-            var upload = Upload(path: path, isFolder: false, files: submitter.files)
+            var upload = Upload(path: path, form: .file, files: submitter.files)
             try await whileHashing(path) { try await upload.computeDigest() }
             uploads.append(upload)
             request.inputs.append(

@@ -24,13 +24,23 @@ package protocol SubmitterFiles: Sendable {
     /// Credentials are left out too, unless a line includes them. The warning names them.
     func excluding(_ patterns: [String], in folder: String) throws -> (files: any SubmitterFiles, warning: String?)
 
-    /// Streams a file, or a folder as a tar, from `offset` on; unchanged content gives the same bytes each time.
+    /// Streams a file or folder from `offset` on; unchanged content gives the same bytes each time.
     func stream(
         _ path: String,
-        isFolder: Bool,
+        as form: StreamForm,
         from offset: UInt64,
         _ take: ([UInt8]) async throws -> Void
     ) async throws
+}
+
+/// The form in which a path is streamed.
+package enum StreamForm: Sendable {
+    /// The bytes of a file.
+    case file
+    /// A folder as a tar archive.
+    case archive
+    /// The same archive with all modification times zero.
+    case archiveWithoutTimes
 }
 
 /// The metadata of a local file or folder.
@@ -98,11 +108,11 @@ package struct InMemoryFiles: SubmitterFiles {
 
     package func stream(
         _ path: String,
-        isFolder: Bool,
+        as form: StreamForm,
         from offset: UInt64,
         _ take: ([UInt8]) async throws -> Void
     ) async throws {
-        guard !isFolder else { throw RPCFailure.local("\(path) is a folder; name its files one by one") }
+        guard form == .file else { throw RPCFailure.local("\(path) is a folder; name its files one by one") }
         let bytes = try read(path)
         for start in stride(from: Int(clamping: offset), to: bytes.count, by: 256 << 10) {
             try await take(Array(bytes[start...].prefix(256 << 10)))

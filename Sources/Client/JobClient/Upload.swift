@@ -14,14 +14,14 @@ struct Upload: Sendable {
     private static let attemptLimit = 5
 
     private let path: String
-    private let isFolder: Bool
+    private let form: StreamForm
     private let files: any SubmitterFiles
     private(set) var digest = ""
     private var size: UInt64 = 0
 
-    init(path: String, isFolder: Bool, files: any SubmitterFiles) {
+    init(path: String, form: StreamForm, files: any SubmitterFiles) {
         self.path = path
-        self.isFolder = isFolder
+        self.form = form
         self.files = files
     }
 
@@ -29,7 +29,7 @@ struct Upload: Sendable {
     mutating func computeDigest() async throws {
         let hasher = try RunningDigest()
         var count: UInt64 = 0
-        try await files.stream(path, isFolder: isFolder, from: 0) {
+        try await files.stream(path, as: form, from: 0) {
             hasher.update($0)
             count += UInt64($0.count)
         }
@@ -78,7 +78,7 @@ struct Upload: Sendable {
             if reply.isComplete { return }
             var sent = reply.offsetBytes
             progress(reply.offsetBytes, sent)
-            try await files.stream(path, isFolder: isFolder, from: sent) { bytes in
+            try await files.stream(path, as: form, from: sent) { bytes in
                 try await call.send(.with { $0.data = Data(bytes) })
                 sent += UInt64(bytes.count)
                 progress(reply.offsetBytes, sent)

@@ -2391,6 +2391,9 @@ package nonisolated struct WireEnclosure: Sendable {
 
   package var variables: Dictionary<String,String> = [:]
 
+  /// of a folder's tar with all times zero, so that new times alone update no service or function
+  package var contentSha256: String = String()
+
   package var unknownFields = SwiftProtobuf.UnknownStorage()
 
   package nonisolated enum Need: SwiftProtobuf.Enum, Swift.CaseIterable {
@@ -8755,7 +8758,7 @@ nonisolated extension WireDocument: SwiftProtobuf.Message, SwiftProtobuf._Messag
 
 nonisolated extension WireEnclosure: SwiftProtobuf.Message, SwiftProtobuf._MessageImplementationBase, SwiftProtobuf._ProtoNameProviding {
   package static let protoMessageName: String = _protobuf_package + ".Enclosure"
-  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}need\0\u{1}path\0\u{1}sha256\0\u{3}is_folder\0\u{3}is_executable\0\u{1}variables\0")
+  package static let _protobuf_nameMap = SwiftProtobuf._NameMap(bytecode: "\0\u{1}need\0\u{1}path\0\u{1}sha256\0\u{3}is_folder\0\u{3}is_executable\0\u{1}variables\0\u{3}content_sha256\0")
 
   package mutating func decodeMessage<D: SwiftProtobuf.Decoder>(decoder: inout D) throws {
     while let fieldNumber = try decoder.nextFieldNumber() {
@@ -8769,6 +8772,7 @@ nonisolated extension WireEnclosure: SwiftProtobuf.Message, SwiftProtobuf._Messa
       case 4: try { try decoder.decodeSingularBoolField(value: &self.isFolder) }()
       case 5: try { try decoder.decodeSingularBoolField(value: &self.isExecutable) }()
       case 6: try { try decoder.decodeMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: &self.variables) }()
+      case 7: try { try decoder.decodeSingularStringField(value: &self.contentSha256) }()
       default: break
       }
     }
@@ -8793,6 +8797,9 @@ nonisolated extension WireEnclosure: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if !self.variables.isEmpty {
       try visitor.visitMapField(fieldType: SwiftProtobuf._ProtobufMap<SwiftProtobuf.ProtobufString,SwiftProtobuf.ProtobufString>.self, value: self.variables, fieldNumber: 6)
     }
+    if !self.contentSha256.isEmpty {
+      try visitor.visitSingularStringField(value: self.contentSha256, fieldNumber: 7)
+    }
     try unknownFields.traverse(visitor: &visitor)
   }
 
@@ -8803,6 +8810,7 @@ nonisolated extension WireEnclosure: SwiftProtobuf.Message, SwiftProtobuf._Messa
     if lhs.isFolder != rhs.isFolder {return false}
     if lhs.isExecutable != rhs.isExecutable {return false}
     if lhs.variables != rhs.variables {return false}
+    if lhs.contentSha256 != rhs.contentSha256 {return false}
     if lhs.unknownFields != rhs.unknownFields {return false}
     return true
   }

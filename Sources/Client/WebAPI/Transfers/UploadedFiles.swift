@@ -141,10 +141,10 @@ final class UploadedFiles: SubmitterFiles {
 
     func stream(
         _ path: String,
-        isFolder: Bool,
+        as form: StreamForm,
         from offset: UInt64,
         _ take: ([UInt8]) async throws -> Void
     ) async throws {
-        try await disk.stream(requireDiskPath(path), isFolder: isFolder, from: offset, take)
+        try await disk.stream(requireDiskPath(path), as: form, from: offset, take)
     }
 }

@@ -78,6 +78,7 @@ struct FunctionHandler: Sendable {
         }
         var unchanged = specification
         unchanged.estimate = existing?.specification.estimate
+        if let existing { unchanged.files.ignoreTimes(comparedWith: existing.specification.files) }
         if let existing, existing.request == nil, existing.account == account,
             try await submissions.secrets.decrypted(existing) == unchanged
         {

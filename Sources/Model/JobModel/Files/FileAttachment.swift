@@ -1,7 +1,7 @@
 /// The client's description of a local file that a job refers to.
 package enum FileAttachment: Sendable, Equatable {
     /// The file was uploaded; a folder is uploaded as a tar archive.
-    case upload(digest: String, isFolder: Bool, isExecutable: Bool)
+    case upload(digest: String, isFolder: Bool, isExecutable: Bool, contentDigest: String? = nil)
     /// The variables of an `envFile`.
     case variables([JobSpecification.EnvironmentVariable])
 }
@@ -51,10 +51,11 @@ extension JobSpecification {
         environment = values.sorted { $0.key < $1.key }.map { EnvironmentVariable(name: $0, value: $1) }
         func completed(_ input: InputFile) -> InputFile {
             guard case .upload(let path) = input.source, input.digest == nil,
-                case .upload(let digest, let isFolder, let isExecutable) = attached(.input, path)
+                case .upload(let digest, let isFolder, let isExecutable, let contentDigest) = attached(.input, path)
             else { return input }
             var input = input
             input.digest = digest
+            input.contentDigest = contentDigest
             input.unpacks = input.unpacks || isFolder
             input.isTemplate = input.isTemplate && !input.unpacks
             input.isExecutable = (input.isExecutable || isExecutable) && !input.unpacks
@@ -63,7 +64,7 @@ extension JobSpecification {
         files.inputs = files.inputs.map(completed)
         files.samples = files.samples.map(completed)
         if files.imageDigest == nil, case (.image, let path)? = localFiles.last,
-            case .upload(let digest, _, _) = attached(.image, path)
+            case .upload(let digest, _, _, _) = attached(.image, path)
         {
             files.imageDigest = digest
             if case .ociFolder(_, let reference) = image { image = .ociArchive(path: path, reference: reference) }

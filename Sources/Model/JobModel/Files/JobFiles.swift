@@ -75,6 +75,19 @@ package struct JobFiles: Sendable, Codable, Equatable {
     /// The digests of all uploaded files, and of the downloaded files for which a digest is known.
     package var digests: [String] { inputs.compactMap(\.digest) + otherUploadDigests }
 
+    /// Copies the digests of the folders that differ from those of `other` only in their modification times.
+    ///
+    /// A comparison with `other` then finds no difference in them, so that a fresh checkout restarts no service.
+    package mutating func ignoreTimes(comparedWith other: JobFiles) {
+        for (index, new) in zip(inputs.indices, other.inputs) {
+            let old = inputs[index]
+            guard old.digest == new.digest || (old.contentDigest != nil && old.contentDigest == new.contentDigest)
+            else { continue }
+            inputs[index].digest = new.digest
+            inputs[index].contentDigest = new.contentDigest
+        }
+    }
+
     /// Whether a text is a SHA-256 in lower-case hexadecimal digits.
     package static func isDigest(_ text: String) -> Bool {
         text.utf8.count == 64 && text.utf8.allSatisfy { "0123456789abcdef".utf8.contains($0) }
@@ -111,6 +124,8 @@ package struct InputFile: Sendable, Codable, Equatable {
     package var target: String
     /// SHA-256 of the content, as it is sent or fetched.
     package var digest: String?
+    /// SHA-256 of an uploaded folder without its modification times; only services, stacks and functions have it.
+    package var contentDigest: String?
     /// The name of the secret with the download credentials.
     package var login: String?
     /// Whether it is an archive whose content goes into the folder `target`.

@@ -201,6 +201,7 @@ struct ServiceAdmission {
         for (index, mount) in zip(old.volumes.indices, new.volumes) {
             old.volumes[index].isExclusive = mount.isExclusive
         }
+        old.files.ignoreTimes(comparedWith: new.files)
         guard old != new else { return template.account == file.account ? [] : ["user"] }
         func entries(_ specification: JobSpecification) -> [String: DocumentNode.Content] {
             guard case .mapping(let pairs) = specification.document.content else { return [:] }

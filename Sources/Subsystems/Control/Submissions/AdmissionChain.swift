@@ -112,6 +112,10 @@ package struct AdmissionChain: Sendable {
         var account = UnixUser?.none
         // Nobody follows a restart, and agents with an older format would not mark the output.
         if job.isFollowed { job.isFollowed = await replica.state.hasNewestFormat && entry.owner == nil }
+        // Agents with an older format would not store these digests.
+        if job.files.inputs.contains(where: { $0.contentDigest != nil }), await !replica.state.hasNewestFormat {
+            for index in job.files.inputs.indices { job.files.inputs[index].contentDigest = nil }
+        }
         for check in entry.checks {
             switch check {
             case .shares:

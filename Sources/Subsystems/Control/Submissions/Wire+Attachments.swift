@@ -22,7 +22,12 @@ extension WireDocument {
             attachmentsByNeed[need, default: [:]][enclosure.path] =
                 need == .variables
                 ? .variables(variables)
-                : .upload(digest: enclosure.sha256, isFolder: enclosure.isFolder, isExecutable: enclosure.isExecutable)
+                : .upload(
+                    digest: enclosure.sha256,
+                    isFolder: enclosure.isFolder,
+                    isExecutable: enclosure.isExecutable,
+                    contentDigest: JobFiles.isDigest(enclosure.contentSha256) ? enclosure.contentSha256 : nil
+                )
         }
         return attachmentsByNeed
     }

@@ -1,6 +1,7 @@
 """Checks of `godwit image build`, and of `image: {build}` in job files."""
 
 import json
+import os
 
 from cluster import Cluster
 from delivery.repositories import GitServer, Repository
@@ -81,6 +82,28 @@ def service(cluster: Cluster) -> None:
     folder.godwit("function", "apply", "f.yaml")
     expect_equal("the number of builds", len(folder.builds()), 2)
     folder.godwit("function", "remove", "copy")
+
+
+def touched_folder(cluster: Cluster) -> None:
+    """New times alone in an uploaded folder update no service, stack or function; new content does."""
+    folder = python_project(cluster, "touched", {"site/text": "one"})
+    keys = {"image": "docker://python:3.12-slim", "command": SERVE, "files": [{"from": "site", "to": "/site"}]}
+    member = {"image": "python:3.12-slim", "command": SERVE, "volumes": ["./site:/site:ro"], "restart": "always"}
+    folder.write({"s.yaml": json.dumps({"service": "alone"} | keys), "f.yaml": json.dumps({"function": "call"} | keys)})
+    folder.write({"compose.yaml": json.dumps({"services": {"web": member}})})
+
+    def unchanged() -> list[bool]:
+        files = (("service", "s.yaml"), ("function", "f.yaml"), ("service", "compose.yaml"))
+        return ["unchanged" in folder.godwit(kind, "apply", name)[0] for kind, name in files]
+
+    expect_equal("what the first application leaves", unchanged(), [False] * 3)
+    for name in ("site", "site/text"):
+        os.utime(folder.folder / name, (1_600_000_000, 1_600_000_000))
+    expect_equal("what new times leave", unchanged(), [True] * 3)
+    folder.write({"site/text": "two"})
+    expect_equal("what new content leaves", unchanged(), [False] * 3)
+    for kind, name in (("service", "alone"), ("function", "call"), ("service", "touched")):
+        folder.godwit(kind, "remove", name)
 
 
 def compose(cluster: Cluster) -> None:
