@@ -27,9 +27,10 @@ struct VolumeFillerTests {
             return VolumeFiller(volume: try PathDescriptor(volume), filling: filling, owner: (geteuid(), getegid()))
         }
 
-        func merge(_ files: [String: String]) async throws {
+        func merge(_ files: [String: String], executable: [String] = []) async throws {
             let upload = "\(root)/upload-\(UInt32.random(in: 0 ... .max))"
             try write(files, in: upload)
+            for path in executable { try FileSystem.setMode("\(upload)/\(path)", 0o755) }
             try await filler().merge(upload)
         }
 
@@ -50,6 +51,22 @@ struct VolumeFillerTests {
         #expect(
             try bench.files() == ["src/code": "2", "src/new/a": "c", "src/cache": "b", "db": "rows", "dropped": "a"]
         )
+    }
+
+    @Test func `An executable bit changes when the upload changes it, and a container's own stays`() async throws {
+        let bench = try Bench()
+        let names = ["gains", "loses", "own", "linked", "deleted"]
+        let files = Dictionary(uniqueKeysWithValues: names.map { ($0, "a") })
+        try await bench.merge(files, executable: ["loses"])
+        try bench.write(["outside": "a"], in: bench.root)
+        try FileSystem.setMode(bench.volume + "/own", 0o755)
+        for name in ["linked", "deleted"] { try FileSystem.removeAll("\(bench.volume)/\(name)") }
+        try FileSystem.link(bench.volume + "/linked", to: "../outside")
+        try await bench.merge(files, executable: ["gains", "linked", "deleted"])
+        let executable = try FileSystem.tree(at: bench.root).filter {
+            $0.status.kind == .file && $0.status.mode & 0o111 != 0 && !$0.path.hasPrefix("/upload")
+        }
+        #expect(executable.map(\.path).sorted() == ["/volume/gains", "/volume/own"])
     }
 
     @Test func `A file that both sides have changed stops the merge before any change`() async throws {

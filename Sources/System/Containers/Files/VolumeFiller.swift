@@ -41,6 +41,8 @@ struct VolumeDeliveries: Codable, Equatable {
     var earlierSources: [String] = []
     /// The paths whose content an upload has taken over from a container.
     var adopted: Set<String> = []
+    /// The paths at which uploads have put executable files; nil if that is unknown, as after an interrupted merge.
+    var executables: Set<String>?
 
     /// Decides about a path for which the upload has `wanted`; `current` gives the volume's content, or nil for none.
     ///
@@ -159,6 +161,7 @@ struct VolumeFiller: Sendable {
                     try FileSystem.move("\(draft)/\(index)", to: "\(parent.path)/\(name)", durably: false)
                 }
             }
+            for (path, isExecutable) in plan.modeChanges { try setExecutable(isExecutable, at: path) }
         }
         try await synchronize()
         try await tryOnThread { try save(plan.afterwards) }
@@ -169,6 +172,8 @@ struct VolumeFiller: Sendable {
     private struct Plan: Sendable {
         /// The entries of the upload to write, each folder before its content.
         var entries: [FileSystem.TreeEntry] = []
+        /// The files that keep their content, with the executable bit that the upload has changed to.
+        var modeChanges: [String: Bool] = [:]
         var meanwhile: VolumeDeliveries
         var afterwards: VolumeDeliveries
     }
@@ -189,6 +194,8 @@ struct VolumeFiller: Sendable {
         guard known.source != source else { return nil }
         var plan = Plan(meanwhile: known, afterwards: known)
         plan.meanwhile.source = nil
+        plan.meanwhile.executables = nil
+        var executables = known.executables ?? []
         plan.afterwards.source = source
         plan.afterwards.earlierSources = known.earlierSources.filter { $0 != source }.suffix(999) + [source]
         let isReturning = known.earlierSources.contains(source)
@@ -208,8 +215,26 @@ struct VolumeFiller: Sendable {
                 plan.meanwhile.contents[entry.path] = Set((known.contents[entry.path] ?? []) + [wanted, ""]).sorted()
             }
             plan.afterwards.contents[entry.path] = [wanted]
+            guard entry.status.kind == .file else { continue }
+            let isExecutable = entry.status.mode & 0o100 != 0
+            if action != .write, known.executables?.contains(entry.path) != isExecutable {
+                plan.modeChanges[entry.path] = isExecutable
+            }
+            if isExecutable { executables.insert(entry.path) } else { executables.remove(entry.path) }
         }
+        plan.afterwards.executables = executables
         return plan
+    }
+
+    /// Changes the executable bits of a file of the volume, unless a container has replaced it with something else.
+    private func setExecutable(_ isExecutable: Bool, at path: String) throws {
+        let names = Self.names(in: path)
+        guard let parent = try? folder(at: names.dropLast(), creatingIn: nil), let name = names.last,
+            let file = try? PathDescriptor(name, in: parent), let status = file.status, status.kind == .file,
+            (status.mode & 0o100 != 0) != isExecutable
+        else { return }
+        let mode = isExecutable ? status.mode & 0o777 | 0o100 | (status.mode & 0o044) >> 2 : status.mode & 0o666
+        try withExtendedLifetime(file) { try FileSystem.setMode(file.path, mode) }
     }
 
     private func conflict(at path: String) -> ContainerError {
