@@ -183,7 +183,8 @@ struct ForegroundJob {
         let exit = Reason(endedJob.exitReason) ?? LegacyMessages.reason(ofExit: endedJob.exit)
         if let code = exit?.numbers["exitCode"].flatMap(UInt8.init(exactly:)), code > 0 {
             failure.status = ExitStatus(rawValue: Int32(code))
-            if endedJob.job.state == JobState.failed.rawValue { return failure.status }
+            // A shell's own words for 126 and 127 can mislead, as when it calls a script from Windows "not found".
+            if endedJob.job.state == JobState.failed.rawValue, code != 126, code != 127 { return failure.status }
         }
         if let signal = exit?.numbers["signal"].flatMap(UInt8.init(exactly:)) {
             failure.status = ExitStatus(rawValue: 128 + (exit?.code == .outOfMemory ? 9 : Int32(signal)))

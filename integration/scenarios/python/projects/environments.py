@@ -178,8 +178,9 @@ def entry_point(cluster: Cluster) -> None:
     folder = project(cluster, "entry", {"Dockerfile": dockerfile, "run.sh": "#!/bin/sh\r\necho\r\n"})
     (folder.folder / "run.sh").chmod(0o755)
     expect_equal("the variable", folder.run("--", "sh", "-c", "echo $ACTIVE")[0], "yes\n")
-    for command in (["--entrypoint", "", "--", "./run.sh"], ["--", "sh", "run.sh"]):
-        errors = folder.run(*command, status=1)[1]
+    direct, through_shell = ["--entrypoint", "", "--", "./run.sh"], ["--", "sh", "run.sh"]
+    for command, status in ((direct, 1), (through_shell, 1), (["--", "sh", "-c", "true; ./run.sh"], 127)):
+        errors = folder.run(*command, status=status)[1]
         expect("Windows line endings" in " ".join(errors.split()), f"the cause is not named: {errors}")
 
 
