@@ -124,7 +124,7 @@ final class FileAttacher {
         try await submission.whileHashing(path) { try await upload.computeDigest() }
         attachment.sha256 = upload.digest
         if isApplied, need == .input, attachment.isFolder {
-            var content = Upload(path: path, form: .archiveWithoutTimes, files: source)
+            var content = Upload(path: path, form: .normalizedArchive, files: source)
             try await submission.whileHashing(path) { try await content.computeDigest() }
             attachment.contentSha256 = content.digest
         }

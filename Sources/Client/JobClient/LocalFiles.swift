@@ -61,7 +61,7 @@ package struct LocalFiles: SubmitterFiles {
             }
             // The archive must be reproducible, because it is created once for the digest and again for the upload.
             var tarOptions = ["--create", "--format=gnu", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
-            if form == .archiveWithoutTimes { tarOptions.append("--mtime=@0") }
+            if form == .normalizedArchive { tarOptions += ["--mtime=@0", "--mode=u+w,a+rX,go-w,a-s"] }
             let selection = members[path] == nil ? ["."] : ["--no-recursion", "--null", "--files-from", "-"]
             let tar = try AttachedProgram(
                 ProgramCommand("tar", tarOptions + ["--file", "-", "--directory", path] + selection)

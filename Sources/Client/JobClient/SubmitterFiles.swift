@@ -39,8 +39,8 @@ package enum StreamForm: Sendable {
     case file
     /// A folder as a tar archive.
     case archive
-    /// The same archive with all modification times zero.
-    case archiveWithoutTimes
+    /// The same archive without modification times, and with the modes that a container would see.
+    case normalizedArchive
 }
 
 /// The metadata of a local file or folder.
