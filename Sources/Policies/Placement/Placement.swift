@@ -252,6 +252,8 @@ extension Placement {
                 : "which fetches its checkpoint, since no node that has it can take the job"
         } else if job.rollbackNode == record.node, selection.meetsDeadline {
             why = "where it wrote its files before the crash"
+        } else if job.cacheNode == record.node, selection.meetsDeadline {
+            why = "which has the layer cache of the last build"
         } else if count == 1 {
             why = "the only node that can run it now"
         } else if !selection.meetsDeadline {

@@ -32,6 +32,8 @@ package struct PlacementCandidate: Sendable {
     package let checkpoint: CheckpointLocation?
     /// The node that can undo the file writes of a job that has crashed before its first checkpoint.
     private(set) var rollbackNode: NodeID?
+    /// For a build: the node that has made the last image of its dataset, and therefore has the layer cache.
+    private(set) var cacheNode: NodeID?
     /// The platform of the memory image, if the job is restored or migrated.
     private(set) var platform: NodePlatform?
     /// Whether the job is running, in which case it may move only to a node that is certain to be compatible.
@@ -108,6 +110,9 @@ package struct PlacementCandidate: Sendable {
     init(_ record: JobRecord, in state: ClusterState, now: Timestamp) {
         self.init(record, now: now)
         if pinnedVCPUs == nil, let guarantee = state.guarantee(of: record) { rate = guarantee.rawValue }
+        if specification.build != nil, let dataset = specification.outputDataset {
+            cacheNode = state.datasets[dataset]?.versions.last(where: \.isUsable)?.job.flatMap { state.job($0)?.node }
+        }
     }
 
     /// Describes a job that is not submitted yet, as for `job plan`.
@@ -220,10 +225,10 @@ package struct PlacementCandidate: Sendable {
     /// Whether the job has no claim to CPU, and uses what other jobs leave.
     var isBestEffort: Bool { pinnedVCPUs == nil && demand == nil && !role.hasCPUGuarantee }
 
-    /// Ranks a node by what it lacks for the job's recovery: its checkpoint, or else the journal of its file writes.
+    /// Ranks a node by what it lacks of earlier work: the job's checkpoint, file journal or layer cache.
     func restoreCost(on node: NodeRecord) -> Double {
         if let checkpoint { return checkpoint.restoreCost(on: node) }
-        return rollbackNode == nil || rollbackNode == node.node ? 0 : 1
+        return (rollbackNode ?? cacheNode ?? node.node) == node.node ? 0 : 1
     }
 }
 

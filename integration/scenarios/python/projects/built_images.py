@@ -85,7 +85,7 @@ def service(cluster: Cluster) -> None:
 
 
 def touched_folder(cluster: Cluster) -> None:
-    """New times alone in an uploaded folder update no service, stack or function; new content does."""
+    """New times or another umask in an uploaded folder update no service, stack or function; new content does."""
     folder = python_project(cluster, "touched", {"site/text": "one"})
     keys = {"image": "docker://python:3.12-slim", "command": SERVE, "files": [{"from": "site", "to": "/site"}]}
     member = {"image": "python:3.12-slim", "command": SERVE, "volumes": ["./site:/site:ro"], "restart": "always"}
@@ -99,11 +99,23 @@ def touched_folder(cluster: Cluster) -> None:
     expect_equal("what the first application leaves", unchanged(), [False] * 3)
     for name in ("site", "site/text"):
         os.utime(folder.folder / name, (1_600_000_000, 1_600_000_000))
+    (folder.folder / "site/text").chmod(0o664)
     expect_equal("what new times leave", unchanged(), [True] * 3)
     folder.write({"site/text": "two"})
     expect_equal("what new content leaves", unchanged(), [False] * 3)
+    (folder.folder / "site/text").chmod(0o755)
+    expect_equal("what an executable bit leaves", unchanged(), [False] * 3)
     for kind, name in (("service", "alone"), ("function", "call"), ("service", "touched")):
         folder.godwit(kind, "remove", name)
+
+
+def same_node(cluster: Cluster) -> None:
+    """The builds of a folder stay on the node that has their layer cache."""
+    folder = context(cluster, "cached")
+    for word in "abcde":
+        folder.godwit("image", "build", "cached", "--target", "plain", "--build-arg", f"WORD={word}")
+    nodes = [job["node"] for job in folder.builds()]
+    expect_equal("the nodes of the builds", nodes, nodes[:1] * 5)
 
 
 def compose(cluster: Cluster) -> None:

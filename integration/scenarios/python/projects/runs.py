@@ -7,7 +7,7 @@ import time
 from cluster import Cluster
 from expectations import eventually, expect, expect_equal, note
 from projects import digits, large_project
-from projects.built_images import compose, from_git, schedule, service, touched_folder, workflow
+from projects.built_images import compose, from_git, same_node, schedule, service, touched_folder, workflow
 from projects.workstation import Project, python_project
 
 FETCH = ("--fetch", "results", "--")
@@ -189,5 +189,5 @@ def prebuilt(cluster: Cluster) -> None:
 CHECKS = (
     *(scikit_learn, changed_line, closed_laptop, two_at_once, interrupted, failed_build, own_image, prebuilt),
     *(reruns, kept_files),
-    *(workflow, schedule, service, touched_folder, compose, from_git),
+    *(workflow, schedule, service, touched_folder, same_node, compose, from_git),
 )
