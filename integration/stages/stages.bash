@@ -371,6 +371,8 @@ library() {
 
 # Several at a time: most of them mostly wait.
 scenarios() {
+    # They take up to 27 minutes on two slow cores.
+    time_limit=45m
     build
     scenarios_of .build-debug/debug "$(released | tail -n 1)" --short --at-once 5 --kills 10
 }
