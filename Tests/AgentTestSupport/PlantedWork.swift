@@ -37,7 +37,8 @@ struct PlantedWork {
         return .with { ($0.name, $0.content) = ("job.yaml", Data("{\(keys), \(common)}".utf8)) }
     }
 
-    init(on agent: ClusterAgent) async throws {
+    /// A node that joins later may be chosen for a copy of the checkpoint, and then gets the job's record.
+    init(on agent: ClusterAgent, checkpointCopies: Int = 0) async throws {
         self.agent = agent
         func ask<Request, Reply>(
             _ method: Method<Request, Reply>,
@@ -62,7 +63,7 @@ struct PlantedWork {
             _ = try await submit("name: \(name), constraints: {node: nowhere}")
             try await ask(.jobCancel, "job {name_or_id: '\(name)'}", as: Self.owner)
         }
-        let id = try await submit("name: zq7job, labels: {zq7: zq7}")
+        let id = try await submit("name: zq7job, labels: {zq7: zq7}, checkpoint: {replicas: \(checkpointCopies)}")
         self.id = id
         _ = try await submit("name: zq7array, array: 3, after: [zq7job]")
         // Only once it runs: an unplaced job would then wait for an address, which this bench never gives.

@@ -37,7 +37,7 @@ struct OwnedNodeTests {
 
         static func with(_ body: (Scene) async throws -> Void) async throws {
             try await ClusterBench.with(["a"]) { bench, agents in
-                let work = try await PlantedWork(on: agents[0])
+                let work = try await PlantedWork(on: agents[0], checkpointCopies: 1)
                 _ = try await agents[0].ask(.accessOwner, .with { $0.rule.user = "bo" })
                 let owned = try await bench.agent(name.rawValue, seeds: ["a"])
                 try await ClusterBench.until { await agents[0].replica.state.node(name)?.state == .active }

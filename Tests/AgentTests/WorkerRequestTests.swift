@@ -185,6 +185,16 @@ struct WorkerRequestTests {
         }
     }
 
+    @Test func `A worker that is chosen for a copy of a checkpoint keeps the job in its view`() async throws {
+        try await ClusterBench.with(["a"]) { bench, agents in
+            let leader = agents[0]
+            let job = try await JobID(rawValue: PlantedWork(on: leader, checkpointCopies: 1).id)
+            let worker = try await bench.worker("w", seeds: ["a"])
+            try await ClusterBench.until { await worker.replica.state.job(job)?.involves(worker.node) == true }
+            #expect(await KeptJobs(replica: leader.replica).allowed(among: [job], on: worker.node) == [job])
+        }
+    }
+
     @Test func `A job on a worker has its history, can be resized, and keeps its log when archived`() async throws {
         try await ClusterBench.with(["a"]) { bench, agents in
             let leader = agents[0]
