@@ -209,13 +209,11 @@ private struct NodeScore {
         }
         // Prefer a GPU that is already in use for a fractional request, so that whole GPUs stay free.
         let gpuSplitPenalty: Double = job.gpuCount > 0 && nodes[index].splitsGPU(for: job) ? 1e6 : 0
+        let loadScore: Double = (job.prefersForImage(nodes[index]) ? -1 : load) + gpuSplitPenalty
         switch job.spread {
-        case .nodes: spreadScore = (similarJobCount, load + gpuSplitPenalty, 0)
+        case .nodes: spreadScore = (similarJobCount, loadScore, 0)
         case .sites:
-            spreadScore = (
-                sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), similarJobCount,
-                load + gpuSplitPenalty
-            )
+            spreadScore = (sites.isEmpty ? 0 : Double(sites[nodes[index].record.site] ?? 0), similarJobCount, loadScore)
         case .pack:
             // Prefer the fullest node that has capacity, and otherwise the emptiest.
             spreadScore = hasCapacity ? (0, gpuSplitPenalty - load, 0) : (1, load + gpuSplitPenalty, 0)
@@ -258,6 +256,8 @@ extension Placement {
             why = "the only node that can run it now"
         } else if !selection.meetsDeadline {
             why = "where it will be least late: none of \(count) nodes can meet its deadline"
+        } else if job.prefersForImage(node) {
+            why = "which has built its image"
         } else if let ranking = job.siteRanking, ranking.hasPreference, job.spread != .sites {
             let isBest = ranking.rank(of: record.site) == 0
             let lacking = node.agreements == nil ? "capacity" : "capacity and quota"

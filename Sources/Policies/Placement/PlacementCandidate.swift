@@ -34,6 +34,8 @@ package struct PlacementCandidate: Sendable {
     private(set) var rollbackNode: NodeID?
     /// For a build: the node that has made the last image of its dataset, and therefore has the layer cache.
     private(set) var cacheNode: NodeID?
+    /// The node that has built the job's image.
+    private(set) var imageNode: NodeID?
     /// The platform of the memory image, if the job is restored or migrated.
     private(set) var platform: NodePlatform?
     /// Whether the job is running, in which case it may move only to a node that is certain to be compatible.
@@ -110,8 +112,13 @@ package struct PlacementCandidate: Sendable {
     init(_ record: JobRecord, in state: ClusterState, now: Timestamp) {
         self.init(record, now: now)
         if pinnedVCPUs == nil, let guarantee = state.guarantee(of: record) { rate = guarantee.rawValue }
+        func writer(of version: DatasetVersion?) -> NodeID? { version?.job.flatMap { state.job($0)?.node } }
         if specification.build != nil, let dataset = specification.outputDataset {
-            cacheNode = state.datasets[dataset]?.versions.last(where: \.isUsable)?.job.flatMap { state.job($0)?.node }
+            cacheNode = writer(of: state.datasets[dataset]?.versions.last(where: \.isUsable))
+        }
+        // A job that is placed as it is submitted has no pinned version yet.
+        if case .dataset(let image) = record.pinnedImage {
+            imageNode = writer(of: try? state.readableVersion(image, for: record.submitter, at: now))
         }
     }
 
@@ -229,6 +236,15 @@ package struct PlacementCandidate: Sendable {
     func restoreCost(on node: NodeRecord) -> Double {
         if let checkpoint { return checkpoint.restoreCost(on: node) }
         return (rollbackNode ?? cacheNode ?? node.node) == node.node ? 0 : 1
+    }
+
+    /// Whether a node has built the job's image and has all the vCPUs free that the job can use.
+    ///
+    /// Any other node may first have to fetch and unpack gigabytes. A job with dedicated vCPUs has no such
+    /// preference, to match the queue's simulation.
+    func prefersForImage(_ node: NodeView) -> Bool {
+        guard imageNode == node.record.node, spread != .pack, !needsDedicatedCPUs else { return false }
+        return node.capacity.load(for: self) + min(1, parallelism / max(0.01, node.capacity.vcpus)) <= 1 + 1e-9
     }
 }
 

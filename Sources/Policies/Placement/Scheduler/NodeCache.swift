@@ -352,6 +352,8 @@ struct NodeCache: Sendable {
         }
     }
 
+    func view(of node: NodeID) -> NodeView? { viewIndices[node].map { views[$0] } }
+
     /// The queue index of a node's unreserved part.
     func queueNode(of node: NodeID) -> Int? { viewIndices[node].flatMap { queueNodeIndices[QueueNode(viewIndex: $0)] } }
 

@@ -186,7 +186,8 @@ extension Scheduler {
     /// The least busy node of a sample; nil if a node outside it could be better for any other reason than its load.
     private mutating func chooseNode(for job: PlacementCandidate, inSample nodes: [Int]) -> PlannedAssignment? {
         guard job.spread == .nodes, job.checkpoint == nil, job.rollbackNode == nil, job.gpuCount == 0,
-            job.pinnedVCPUs == nil, job.siteRanking?.hasPreference != true, !nodeCache.hasMachines
+            job.pinnedVCPUs == nil, job.siteRanking?.hasPreference != true, !nodeCache.hasMachines,
+            job.cacheNode == nil, job.imageNode.flatMap(nodeCache.view(of:)).map(job.prefersForImage) != true
         else { return nil }
         let numbers = nodes.map { nodeCache.queueNodes[$0].viewIndex }
         nodeCache.refresh(numbers, for: job, state, now: now)

@@ -110,12 +110,16 @@ def touched_folder(cluster: Cluster) -> None:
 
 
 def same_node(cluster: Cluster) -> None:
-    """The builds of a folder stay on the node that has their layer cache."""
+    """The builds of a folder stay on the node that has their layer cache, and its jobs run there."""
     folder = context(cluster, "cached")
     for word in "abcde":
-        folder.godwit("image", "build", "cached", "--target", "plain", "--build-arg", f"WORD={word}")
+        folder.godwit("image", "build", "cached", "--name=cached", "--target", "plain", "--build-arg", f"WORD={word}")
     nodes = [job["node"] for job in folder.builds()]
     expect_equal("the nodes of the builds", nodes, nodes[:1] * 5)
+    for number in range(5):
+        folder.godwit("run", "--name", f"near-{number}", "dataset://cached", "--", "true")
+        explanation = folder.godwit("job", "explain", f"near-{number}")[0]
+        expect(f"Goes to {nodes[0]}, which has built its image" in explanation, explanation)
 
 
 def compose(cluster: Cluster) -> None:
