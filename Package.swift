@@ -16,7 +16,7 @@ let unixSignals = Target.Dependency.product(name: "UnixSignals", package: "swift
 /// The targets in `Sources/FOLDER`; each of them may also import what is `shared`.
 func layer(_ folder: String, shared: [Target.Dependency] = [], _ targets: [Target]) -> [Target] {
     for target in targets {
-        target.path = "Sources/\(folder)/\(target.name)"
+        target.path = target.path ?? "Sources/\(folder)/\(target.name)"
         target.dependencies += shared
     }
     return targets
@@ -27,8 +27,8 @@ func pureLayer(_ folder: String, shared: [Target.Dependency] = [], _ targets: [T
     layer(folder, shared: shared, targets)
 }
 
-func module(_ name: String, _ uses: [Target.Dependency] = []) -> Target {
-    .target(name: name, dependencies: uses)
+func module(_ name: String, _ uses: [Target.Dependency] = [], path: String? = nil) -> Target {
+    .target(name: name, dependencies: uses, path: path)
 }
 
 func program(_ name: String, _ uses: [Target.Dependency] = [], path: String? = nil, data: [String] = []) -> Target {
@@ -159,6 +159,7 @@ let layers: [[Target]] = [
             module("RPCMessages", [protobuf]),
             module("Transport", ["ClusterModel", "WireFormat", "TLS", "RPCMessages", nio, protobuf]),
             module("ControlMessages", ["RPCMessages", protobuf]),
+            module("AgentMessages", ["ControlMessages", protobuf]),
             module("Methods", ["ClusterModel", "TLS", "Transport", "ControlMessages", nio, protobuf]),
             module(
                 "Joining",
@@ -180,7 +181,8 @@ let layers: [[Target]] = [
             module(
                 "SubsystemCore",
                 [
-                    "ClusterState", "Raft", "TLS", "ControlMessages", "Methods", "Replication", lifecycle, logging,
+                    "ClusterState", "Raft", "TLS", "ControlMessages", "AgentMessages", "Methods", "Replication",
+                    lifecycle, logging,
                     protobuf,
                 ]
             ),
@@ -188,7 +190,8 @@ let layers: [[Target]] = [
                 "Peers",
                 [
                     "JobModel", "AgentConfiguration", "ClusterState", "Raft", "Storage", "TLS", "Transport",
-                    "ControlMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", metrics, nio, protobuf,
+                    "ControlMessages", "AgentMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", metrics,
+                    nio, protobuf,
                 ]
             ),
         ]
@@ -197,8 +200,8 @@ let layers: [[Target]] = [
         "Subsystems",
         shared: [
             "ClusterModel", "JobModel", "ClusterState", "Raft", "AgentConfiguration", "LinuxSystem", "TLS", "Transport",
-            "ControlMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers", lifecycle, logging,
-            metrics, nio, protobuf, "Waiting",
+            "ControlMessages", "AgentMessages", "Methods", "Telemetry", "Replication", "SubsystemCore", "Peers",
+            lifecycle, logging, metrics, nio, protobuf, "Waiting",
         ],
         [
             module("Gossip", ["WireFormat", "ResourceSamples", "SWIM"]),
@@ -246,6 +249,24 @@ let layers: [[Target]] = [
             module("FeatureCore", ["Secrets", "Jobs", "Files", "Datasets", "Control"]),
         ]
     ),
+    // A feature's rules and messages are modules of their own, because they are pure or clients need them.
+    pureLayer(
+        "Features",
+        shared: ["ClusterModel", "JobModel", "ClusterState"],
+        [
+            module("DeliveryRules", path: "Sources/Features/Delivery/Rules"),
+            module("CourseRules", path: "Sources/Features/Courses/Rules"),
+        ]
+    ),
+    layer(
+        "Features",
+        shared: ["TLS", "ControlMessages", "Methods", protobuf],
+        [
+            module("FunctionMessages", path: "Sources/Features/Functions/Messages"),
+            module("TriggerMessages", ["FunctionMessages"], path: "Sources/Features/Triggers/Messages"),
+            module("CourseMessages", path: "Sources/Features/Courses/Messages"),
+        ]
+    ),
     layer(
         "Features",
         shared: [
@@ -261,29 +282,35 @@ let layers: [[Target]] = [
             module(
                 "Functions",
                 [
-                    "FunctionPlanning", "Raft", "TLS", "ControlMessages", "Methods", "Peers", "Secrets", "Jobs",
+                    "FunctionPlanning", "Raft", "TLS", "ControlMessages", "FunctionMessages", "Methods", "Peers",
+                    "Secrets", "Jobs",
                     "Files", "Control", protobuf,
                 ]
             ),
             module(
                 "Triggers",
                 [
-                    "AccessRules", "Placement", "Storage", "Containers", "HTTPClient", "ControlMessages", "Methods",
+                    "AccessRules", "Placement", "Storage", "Containers", "HTTPClient", "ControlMessages",
+                    "TriggerMessages", "Methods",
                     "Peers", "Secrets", "Jobs", "Files", "Functions", protobuf,
                 ]
             ),
-            module("Delivery", ["Raft", "TLS", "ControlMessages", "Methods", "Control", "Triggers", protobuf]),
+            module(
+                "Delivery",
+                ["Raft", "TLS", "ControlMessages", "DeliveryRules", "Methods", "Control", "Triggers", protobuf]
+            ),
             module("Calls", ["ResourceSamples", "Containers", "Jobs", "Files"]),
             module("AWSOverflow", ["Placement", "Containers", "Jobs", "Calls"]),
             module("RemoteGPUs", ["JobFile", "YAML", "Containers", "Jobs", "Control"]),
             module(
                 "Courses",
                 [
-                    "JobFile", "YAML", "Storage", "TLS", "ControlMessages", "Methods", "Peers", "Records", "Control",
+                    "JobFile", "YAML", "Storage", "TLS", "ControlMessages", "CourseRules", "CourseMessages", "Methods",
+                    "Peers", "Records", "Control",
                     protobuf,
                 ]
             ),
-            module("ACMEOrders", ["Raft", "TLS", "ACME", "Secrets", "Certificates", "Control"]),
+            module("ACMEOrders", ["Raft", "TLS", "ACME", "Secrets", "Control"]),
         ]
     ),
     layer(
@@ -298,9 +325,7 @@ let layers: [[Target]] = [
                     "Methods", "Joining", "ACME", "HTTPServer", "Telemetry", "Replication", "SubsystemCore", "Peers",
                     "Gossip", "Secrets", "Sites", "Network", "Copies", "Jobs", "Cluster", "Certificates", "Users",
                     "Ports", "Scaling", "Monitoring", "Services", "Ingress", "IngressAccess", "Records",
-                    "Notifications", "Files", "Datasets", "Control", "FeatureCore",
-                    "Builds", "Scans", "Functions", "Triggers", "Delivery", "Calls", "AWSOverflow", "RemoteGPUs",
-                    "Courses", "ACMEOrders",
+                    "Notifications", "Files", "Datasets", "Control", "FeatureCore", "AgentMessages",
                     lifecycle, logging, metrics, nio, protobuf, unixSignals,
                 ]
             )
@@ -313,12 +338,13 @@ let layers: [[Target]] = [
             module("SlurmCLI", ["JobModel"]),
             module("ForeignJobs", ["JobModel", "JobFile", "ClusterFile", "SlurmCLI"]),
             module("MessageJSON", [protobuf]),
-            module("Reports", ["JobModel", "ControlMessages", "Methods"]),
+            module("WebMessages", ["FunctionMessages", protobuf]),
+            module("Reports", ["JobModel", "ControlMessages", "CourseMessages", "Methods"]),
             module(
                 "JobClient",
                 [
                     "JobModel", "JobFile", "LinuxSystem", "Digests", "DatasetFiles", "YAML", "Recipes", "Transport",
-                    "ControlMessages", "Methods", "ForeignJobs", "Reports", protobuf,
+                    "ControlMessages", "FunctionMessages", "Methods", "ForeignJobs", "Reports", protobuf,
                 ]
             ),
             module(
@@ -344,7 +370,8 @@ let layers: [[Target]] = [
                 [
                     "JobModel", "LinuxSystem", "Digests", "DatasetFiles", "HTTPClient", "TLS", "RPCMessages",
                     "Transport",
-                    "ControlMessages", "Methods", "Joining", "HTTPServer", "ForeignJobs", "Reports", "JobClient",
+                    "ControlMessages", "FunctionMessages", "CourseMessages", "WebMessages", "Methods", "Joining",
+                    "HTTPServer", "ForeignJobs", "Reports", "JobClient",
                     "ControlAPI", "LoginClient", "MessageJSON", "Waiting", http, nio, protobuf,
                 ]
             ),
@@ -360,7 +387,8 @@ let layers: [[Target]] = [
                     "ClusterModel", "JobModel", "JobFile", "LinuxSystem", "DatasetFiles", "YAML", "TLS", "Transport",
                     "ControlMessages",
                     "Methods", "Joining", "SlurmCLI", "ForeignJobs", "Reports", "JobClient", "ControlAPI",
-                    "LoginClient", "ClusterFile", "ClusterSetup", "MessageJSON", "Waiting", argumentParser, nio,
+                    "LoginClient", "ClusterFile", "ClusterSetup", "MessageJSON", "Waiting", "FunctionMessages",
+                    "CourseMessages", argumentParser, nio,
                     protobuf,
                 ]
             ),
@@ -400,7 +428,7 @@ let layers: [[Target]] = [
             "integration",
             [
                 "ClusterModel", "ResourceSamples", "LinuxSystem", "HTTPClient", "Providers", "TLS", "Transport",
-                "ControlMessages", "Methods", "Joining", "ControlAPI", nio, protobuf,
+                "ControlMessages", "AgentMessages", "WebMessages", "Methods", "Joining", "ControlAPI", nio, protobuf,
                 // Hollow workers run parts of the agent.
                 "JobModel", "AgentConfiguration", "ClusterState", "QoS", "Raft", "Storage", "Containers", "ImageStore",
                 "Telemetry", "Replication", "SubsystemCore", "Peers", "Gossip", "Copies", "Jobs", "Cluster", logging,
@@ -415,12 +443,12 @@ let layers: [[Target]] = [
         tests("WireFormatTests", ["ClusterModel", "WireFormat"]),
         tests("QoSTests", ["QoS"]),
         tests("CheckpointingTests", ["Checkpointing"]),
-        tests("ClusterStateTests", ["ClusterState"], data: ["Stored"]),
+        tests("ClusterStateTests", ["ClusterState"]),
         tests("QueueingTests", ["Queueing"]),
         tests("ElasticityTests", ["Elasticity"]),
         tests("PlacementTests", ["JobFile", "Placement", "YAML"]),
         tests("FunctionPlanningTests", ["FunctionPlanning"]),
-        tests("ServicePlanningTests", ["ServicePlanning"]),
+        tests("ServicePlanningTests", ["ServicePlanning", "CourseRules"]),
         tests("SWIMTests", ["ClusterSim"]),
         tests("RaftTests", ["Raft"], data: ["Scripts"]),
         tests("ResourceSamplesTests", ["ResourceSamples"], data: ["Fixtures"]),
@@ -440,8 +468,18 @@ let layers: [[Target]] = [
         tests("JobsTests", ["AgentTestSupport", logging, nio]),
         tests("SubsystemsTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["Ignore"]),
         tests("ControlTests", ["AgentTestSupport", nio, protobuf]),
-        tests("FeaturesTests", ["Builds", "Scans", "AWSOverflow", "Courses"]),
-        tests("AgentTests", ["AgentTestSupport", http, logging, nio, protobuf], data: ["StoredSchema.txt"]),
+        tests(
+            "FeaturesTests",
+            [
+                "DeliveryRules", "CourseRules", "Builds", "Scans", "AWSOverflow", "Courses", "ClusterStateTests",
+                "PlacementTests",
+            ]
+        ),
+        tests(
+            "AgentTests",
+            ["AgentTestSupport", "ClusterStateTests", http, logging, nio, protobuf],
+            data: ["Stored", "StoredSchema.txt"]
+        ),
         tests("ClusterSetupTests", ["YAML", "ClusterSetup", protobuf]),
         tests("WebAPITests", ["WebAPI", http, nio, protobuf]),
         tests(
@@ -451,7 +489,7 @@ let layers: [[Target]] = [
         ),
         tests(
             "ClusterSimTests",
-            ["JobFile", "ServicePlanning", "FunctionPlanning", "YAML", "ClusterSim"],
+            ["JobFile", "ServicePlanning", "FunctionPlanning", "YAML", "DeliveryRules", "ClusterSim"],
             data: ["Histories", "RecordedCluster.txt"]
         ),
         tests("IntegrationTests", ["integration"]),
@@ -480,6 +518,15 @@ let package = Package(
     ],
     targets: layers.flatMap(\.self)
 )
+
+// The agent has every feature, and a feature's folder holds its other modules.
+let features = package.targets.filter { $0.path?.hasPrefix("Sources/Features/") == true }
+package.targets.first { $0.name == "Agent" }?.dependencies += features.map { .byName(name: $0.name) }
+for feature in features {
+    feature.exclude = ["Rules", "Messages"].filter { part in
+        features.contains { $0.path == "Sources/Features/\(feature.name)/\(part)" }
+    }
+}
 
 // The benchmarks, on demand: a normal build fetches no peer that Godwit is only measured against.
 if Context.environment["GODWIT_BENCHMARKS"] != nil {
@@ -522,7 +569,7 @@ if let names = Context.environment["GODWIT_TARGETS"] {
 }
 
 // What protoc generates is not ours to make memory-safe by annotation; it has its own targets so that all else is.
-let generated: Set = ["RPCMessages", "ControlMessages"]
+func isGenerated(_ target: Target) -> Bool { target.name.hasSuffix("Messages") }
 
 let shipped: Set = ["godwit", "godwitd", "godwit-web", "godwit-init", "godwit-shim"]
 
@@ -542,7 +589,7 @@ for target in package.targets where target.type != .system {
             .enableUpcomingFeature("ImmutableWeakCaptures"),
             .treatAllWarnings(as: .error),
         ]
-    if !generated.contains(target.name) {
+    if !isGenerated(target) {
         target.swiftSettings?.append(.strictMemorySafety())
     }
     if optimisesSimulated, simulated.contains(target.name) {

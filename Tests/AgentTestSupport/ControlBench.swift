@@ -86,6 +86,7 @@ final class ControlBench: Sendable {
                 lookup: lookup,
                 summaries: summaries,
                 secrets: secrets,
+                topics: [],
                 store: bench.store,
                 output: logs,
                 now: now

@@ -110,14 +110,16 @@ struct ArchiveTests {
         for command in commands(count: 400, Bench()) + [.job(.archive)] { _ = state.apply(command) }
         try #require(state.version == format)
         let bytes = try await state.snapshot()
-        let isSame = try ClusterState(snapshot: bytes) == state
+        let isSame = try ClusterState(snapshot: bytes, with: .none) == state
         #expect(isSame)
         #expect(bytes.count < 100 * state.jobCount)
         // Agents of the last release read a plain list of jobs.
         var parts = try #require(PackedParts(reading: bytes))
         _ = try parts.nextPart()
         let firstJobs = try parts.nextPart()
-        #expect(((try? firstJobs?.decode([JobRecord].self)) != nil) == (format == StateVersion.lastRelease))
+        #expect(
+            ((try? firstJobs?.decode([JobRecord].self, userInfo: [:])) != nil) == (format == StateVersion.lastRelease)
+        )
     }
 
     @Test func `A snapshot stores equal specifications once, and keeps the bytes of each path`() throws {

@@ -1,4 +1,5 @@
 import JobModel
+import AgentMessages
 import ClusterState
 import ControlMessages
 import Glibc
@@ -31,7 +32,7 @@ struct ClusterRecoveryTests {
     /// What `godwitd recover` does to a folder.
     private static func recover(_ folder: String, copy: String) async throws -> ClusterRecovery {
         let (store, stored) = try await StateStore.open(folder: folder)
-        let recovery = try ClusterRecovery(stored)
+        let recovery = try ClusterRecovery(stored, with: .all)
         try await store.copy(to: copy)
         var generator = SystemRandomNumberGenerator()
         try await store.resetHistory(
@@ -78,7 +79,7 @@ struct ClusterRecoveryTests {
         #expect(recovery.lastTime != nil)
         // The copy is the old log, as it was.
         let (kept, before) = try await StateStore.open(folder: "\(folder)/c.before")
-        #expect(try ClusterRecovery(before).state.jobs == recovery.state.jobs)
+        #expect(try ClusterRecovery(before, with: .all).state.jobs == recovery.state.jobs)
         try await kept.close()
 
         let began = bench.clock.now
@@ -158,7 +159,7 @@ struct ClusterRecoveryTests {
             payload: .proposal(try command.encoded())
         )
         stored.entries.append(LogEntry(index: entry.index, term: entry.term, command: entry.encoded()))
-        let recovery = try ClusterRecovery(stored)
+        let recovery = try ClusterRecovery(stored, with: .all)
         #expect(recovery.state.job(submission.id) != nil)
         #expect(recovery.lastTime == submission.time)
         #expect(recovery.lastIndex == entry.index)
@@ -202,7 +203,7 @@ struct ClusterRecoveryTests {
 
     @Test func theNewHistoryHasItsOwnMemberTermAndKeys() async throws {
         let (store, member) = try await Self.threeVoters()
-        let recovery = try ClusterRecovery(try await store.load())
+        let recovery = try ClusterRecovery(try await store.load(), with: .all)
         let now = Timestamp(seconds: 1_700_001_000)
         let other = RaftMemberID(rawValue: 99)
         let batch = try recovery.initialBatch(lineage: 3, member: other, keyring: .random(), now: now)
@@ -213,7 +214,7 @@ struct ClusterRecoveryTests {
         #expect(persisted.snapshot.metadata.membership == Raft.Membership(voters: [other]))
         #expect(persisted.hardState.term > Term(rawValue: 1))
         #expect(persisted.hardState.vote == nil)
-        let state = try ReplicaDisk.state(of: persisted.snapshot)
+        let state = try ClusterState(snapshot: persisted.snapshot.data, with: .all)
         #expect(state.lineage == 3)
         #expect(state.node(withMember: 99)?.node.rawValue == "a")
         #expect(state.node(withMember: member) == nil)
@@ -233,13 +234,13 @@ struct ClusterRecoveryTests {
     @Test func unsuitableStateIsRefusedWithTheReason() async throws {
         func reason(_ stored: StoredState) -> String {
             do {
-                _ = try ClusterRecovery(stored)
+                _ = try ClusterRecovery(stored, with: .all)
                 return "none"
             } catch { return "\(error)" }
         }
         #expect(reason(StoredState()).contains("never been a member"))
         let alone = InMemoryStateStore()
-        _ = try await ReplicaDisk.open(alone, bootstraps: true)
+        _ = try await ReplicaDisk.open(alone, bootstraps: true, with: .all)
         #expect(reason(try await alone.load()).contains("already a single-node cluster"))
         let (store, _) = try await Self.threeVoters()
         var stored = try await store.load()

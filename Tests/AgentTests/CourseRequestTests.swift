@@ -1,5 +1,6 @@
 import ClusterState
 import ControlMessages
+import CourseMessages
 import JobModel
 import Methods
 import Replication

@@ -1,6 +1,7 @@
 import ClusterState
 import ControlMessages
 import Foundation
+import FunctionMessages
 import JobModel
 import Methods
 import Raft

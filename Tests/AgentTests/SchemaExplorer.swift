@@ -1,6 +1,8 @@
 import ClusterState
 import JobModel
 
+@testable import Agent
+
 /// Lists every key and enum case that a `Decodable` type reads, as lines such as `state.access.isPrivate?: Bool`.
 ///
 /// It runs the type's own `init(from:)` against a decoder that has every key, makes up the values and notes what was
@@ -79,7 +81,7 @@ final class SchemaExplorer {
                 // The type wants another text, or is an enum that has now revealed its cases.
             }
         }
-        for name in type == Command.self ? Command.storedNames : attempt.choices {
+        for name in type == Command.self ? Command.storedNames(with: .all) : attempt.choices {
             attempt.choice = name
             samples[id] = try Value(from: Probe(attempt: attempt))
         }
@@ -124,7 +126,7 @@ private struct Probe: Decoder, SingleValueDecodingContainer {
     let attempt: Attempt
     var path = ""
     let codingPath: [any CodingKey] = []
-    let userInfo: [CodingUserInfoKey: Any] = [:]
+    let userInfo: [CodingUserInfoKey: Any] = StateExtension.all.userInfo
 
     func child(_ step: String) -> Probe { Probe(attempt: attempt, path: path + step) }
 

@@ -1,3 +1,4 @@
+import AgentMessages
 import SubsystemCore
 import JobModel
 import ClusterState
@@ -315,7 +316,7 @@ struct SecretsTests {
             for agent in [a, b] { await agent.kill() }
             try await store.close()
             let reopened = try await Self.disk("b", bench)
-            let recovery = try ClusterRecovery(await reopened.load())
+            let recovery = try ClusterRecovery(await reopened.load(), with: .all)
             #expect(a.base.keys.undecryptableJobsMessage(in: recovery.state) == nil)
             let lack = try #require(b.base.keys.undecryptableJobsMessage(in: recovery.state))
             #expect(

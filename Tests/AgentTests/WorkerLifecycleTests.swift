@@ -182,7 +182,7 @@ struct WorkerLifecycleTests {
             for agent in [agents[0], agents[1], standby] { await agent.kill() }
             bench.network.cut(from: agents[2].node, to: standby.node)
             bench.network.cut(from: standby.node, to: agents[2].node)
-            try await disk.resetHistory(AgentProgram.initialBatch(of: ClusterRecovery(disk.load())))
+            try await disk.resetHistory(AgentProgram.initialBatch(of: ClusterRecovery(disk.load(), with: .all)))
             _ = try await bench.agent("s", store: disk)
             try await ClusterBench.until { worker.assembly.departure.reason != nil }
             #expect(worker.assembly.departure.rejoinAddresses.map(\.host) == ["s"])
@@ -224,10 +224,10 @@ struct WorkerLifecycleTests {
             await agents[0].kill()
             await standby.kill()
             let view = try await worker.store.load()
-            let refusal = #expect(throws: ClusterRecovery.Refusal.self) { try ClusterRecovery(view) }
+            let refusal = #expect(throws: ClusterRecovery.Refusal.self) { try ClusterRecovery(view, with: .all) }
             #expect(refusal?.description.contains("(a, s)") == true)
 
-            try await disk.resetHistory(AgentProgram.initialBatch(of: ClusterRecovery(disk.load())))
+            try await disk.resetHistory(AgentProgram.initialBatch(of: ClusterRecovery(disk.load(), with: .all)))
             _ = try await bench.agent("s", store: disk)
             try await ClusterBench.until { worker.assembly.departure.reason != nil }
             let addresses = worker.assembly.departure.rejoinAddresses

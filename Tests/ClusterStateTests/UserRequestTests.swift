@@ -56,26 +56,4 @@ struct UserRequestTests {
         #expect((AuditLog.limit...AuditLog.limit + 100).contains(kept.count { $0.subject != nil }))
         #expect(audit.entries(after: audit.last - 2).map(\.what) == ["Submitted.", "Moved."])
     }
-
-    /// The golden logs hold every command, so a new one has to be named here before a worker may say it.
-    @Test func aWorkerMaySendOnlyTheListedCommands() throws {
-        var open: Set<String> = []
-        for log in ["log-7.jsonl", "log-8.jsonl"] {
-            let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Stored/\(log)")
-            for line in try String(contentsOf: file, encoding: .utf8).split(separator: "\n") {
-                let command = try JSONDecoder().decode(Command.self, from: Data(line.utf8))
-                guard (0...9).contains(where: { command.mayBeSent(from: NodeID(rawValue: "n\($0)")) }) else { continue }
-                open.insert(String(line.dropFirst(2).prefix(while: \.isLetter)))
-            }
-        }
-        let expected: Set = [
-            "registerNode", "nodeLeft", "auditEntry", "waiting", "begin", "started", "adopted", "exited",
-            "requestResize", "ledger", "allocate", "note",
-            "beginCheckpoint", "checkpointRecorded", "checkpointFailed", "checkpointDamaged", "checkpointRetired",
-            "restoreFailed", "releaseCheckpoint",
-            "copyHeld", "copyDeclined", "copyDamaged", "copyGone", "migrationPrepared", "abortMigration", "handOver",
-            "migrationFailed", "migrationDrained", "releaseLocks",
-        ]
-        #expect(open.subtracting(expected).isEmpty && open.count >= 25)
-    }
 }

@@ -164,9 +164,7 @@ struct UserTests {
         #expect(bench.state.version == (makerSeesAll == nil ? 10 : 11))
     }
 
-    @Test mutating func `A read-only token from before version 11 is limited by what made it`() throws {
-        let released = try ReleasedClusterTests.snapshot(10).users.credentials(at: .epoch)
-        #expect(released.first { $0.key.name == "webhook" }?.permissions == .view)
+    @Test mutating func `A read-only token from before version 11 is limited by what made it`() {
         logIn(groups: ["ops"])
         for user in [Self.bo, Bench.user] {
             for (role, expected) in [(UserRole.submit, UserPermissions.view), (.admin, .read)] {

@@ -1,3 +1,4 @@
+import CourseRules
 import Foundation
 import JobModel
 import Testing

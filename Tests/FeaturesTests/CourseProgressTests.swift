@@ -1,4 +1,5 @@
 import JobModel
+import CourseRules
 import Testing
 
 @testable import Courses

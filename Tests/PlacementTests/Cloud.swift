@@ -40,7 +40,8 @@ struct Cloud {
         state.machines.all.filter { $0.power != .off }.map { "\($0.name) \($0.power)" }.joined(separator: ", ")
     }
 
-    init(vcpus: Double? = nil) {
+    init(vcpus: Double? = nil, features: StateExtension = .none) {
+        bench.state = ClusterState(with: features)
         bench.node(1) {
             $0.takesJobs = vcpus != nil
             $0.vcpus = VCPUCount(vcpus ?? 4)
@@ -117,7 +118,9 @@ struct Cloud {
 
     /// A leader that knows nothing but the stored form of the state.
     mutating func elect() throws {
-        let stored = try JSONDecoder().decode(ClusterState.self, from: JSONEncoder().encode(state))
+        let decoder = JSONDecoder()
+        decoder.userInfo = state.features.userInfo
+        let stored = try decoder.decode(ClusterState.self, from: JSONEncoder().encode(state))
         #expect(stored == state)
         (bench.state, plan, scheduler, observation, ordered) = (
             stored, ScalingPlan(), Scheduler(), MachineObservation(), []

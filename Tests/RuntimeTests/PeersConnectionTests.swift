@@ -1,4 +1,5 @@
 import AgentConfiguration
+import AgentMessages
 import JobModel
 import ControlMessages
 import NIO

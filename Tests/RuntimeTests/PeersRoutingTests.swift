@@ -1,4 +1,5 @@
 import JobModel
+import AgentMessages
 import ControlMessages
 import Foundation
 import Methods

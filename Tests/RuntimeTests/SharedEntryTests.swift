@@ -17,8 +17,12 @@ struct SharedEntryTests {
                 .encoded()
         }
         let entries = SharedEntry.pack(commands)
-        #expect(try entries.map { try SharedEntry.commands(in: $0).map(\.number) } == [[0, 1], [2], [3], [4, 5]])
-        #expect(throws: StorageError.self) { try SharedEntry.commands(in: entries[0].dropLast()) }
+        #expect(
+            try entries.map { try SharedEntry.commands(in: $0, with: .none).map(\.number) } == [
+                [0, 1], [2], [3], [4, 5],
+            ]
+        )
+        #expect(throws: StorageError.self) { try SharedEntry.commands(in: entries[0].dropLast(), with: .none) }
     }
 
     @Test func `Commands share an entry, each with its own outcome`() async throws {

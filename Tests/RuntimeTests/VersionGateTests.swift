@@ -1,4 +1,5 @@
 import JobModel
+import AgentMessages
 import ClusterState
 import ControlMessages
 import Methods
@@ -54,16 +55,16 @@ struct VersionGateTests {
     }
 
     @Test func `Only the log of an agent alone is worth a copy`() async throws {
-        #expect(try await !InMemoryStateStore().load().isSingleNodeCluster())
+        #expect(try await !InMemoryStateStore().load().isSingleNodeCluster(with: .none))
         for names in [["a"], ["a", "b"]] {
             try await ClusterBench.with(names) { _, agents in
-                let isAlone = try await agents[0].store.load().isSingleNodeCluster()
+                let isAlone = try await agents[0].store.load().isSingleNodeCluster(with: .none)
                 #expect(isAlone == (names.count == 1))
             }
         }
         try await ClusterBench.with(["a"]) { bench, agents in
             _ = try await bench.worker("w", seeds: ["a"])
-            let isAlone = try await agents[0].store.load().isSingleNodeCluster()
+            let isAlone = try await agents[0].store.load().isSingleNodeCluster(with: .none)
             #expect(!isAlone)
         }
     }

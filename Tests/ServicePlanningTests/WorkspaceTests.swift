@@ -1,4 +1,5 @@
 import ClusterState
+import CourseRules
 import JobModel
 import Testing
 

@@ -12,6 +12,9 @@ struct DocumentationTests {
             "makeIterator",
             "startIndex", "endIndex", "index", "Element", "AsyncIterator", "makeAsyncIterator",
         ],
+        "CodingKey": ["stringValue", "intValue"],
+        // From the protocol that it refines.
+        "FeatureCommand": ["requiredVersion", "time"],
         "LogHandler": ["log", "logLevel", "metadata", "metadataProvider"],
         "MetricsFactory": [
             "makeCounter", "makeFloatingPointCounter", "makeMeter", "makeRecorder", "makeTimer", "destroyCounter",
@@ -53,7 +56,8 @@ struct DocumentationTests {
 
     /// The members that a text need not explain because a protocol that it names after a colon does.
     static func witnesses(in code: [Substring], of protocols: [String: Set<String>]) -> Set<String> {
-        var names = ofOthers["", default: []]
+        // The file of a protocol may also hold its default implementations.
+        var names = ofOthers["", default: []].union(requirements(in: code).values.joined())
         for line in code {
             guard line.utf8.contains(UInt8(ascii: ":")), line.utf8.contains(UInt8(ascii: "{")),
                 let clause = line.firstMatch(of: /\b(?:class|struct|enum|actor|extension)\s+[\w.<>, ]+:([^{]*)/)?.1

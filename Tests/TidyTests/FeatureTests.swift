@@ -5,7 +5,13 @@ struct FeatureTests {
     static let list = "Sources/Assembly/Agent/Assembly/Features.swift"
 
     static func features(of manifest: Manifest) -> [String] {
-        manifest.targets.filter { $0.folder.hasPrefix("Sources/Features/") }.map(\.name)
+        manifest.targets.filter { $0.folder == "Sources/Features/\($0.name)" }.map(\.name)
+    }
+
+    /// The modules inside the features' folders, such as their `Rules`.
+    static func parts(_ kind: String, of manifest: Manifest) -> [String] {
+        manifest.targets.filter { $0.folder.hasPrefix("Sources/Features/") && $0.folder.hasSuffix("/\(kind)") }
+            .map(\.name)
     }
 
     /// What is wrong with a picture that has a row for each of the agent's layers, the highest first.
@@ -38,11 +44,14 @@ struct FeatureTests {
     }
 
     @Test func oneListNamesAllFeatures() throws {
-        let features = Self.features(of: try Manifest.ofThisPackage())
+        let manifest = try Manifest.ofThisPackage()
+        let features = Self.features(of: manifest) + Self.parts("Rules", of: manifest)
         let listed = LayeringTests.imports(of: try Repository.text(of: Self.list)).map(\.module)
-        #expect(Set(listed) == Set(features + ["FeatureCore"]))
+        #expect(Set(listed) == Set(features + ["ClusterState", "FeatureCore"]))
         for file in try Repository.files(below: "Sources", suffix: ".swift") {
-            expectNone(Self.problems(inImportsOf: file, features: features))
+            let isClient = file.path.hasPrefix("Sources/Client/") || file.path.hasPrefix("Sources/Programs/")
+            let messages = isClient ? [] : Self.parts("Messages", of: manifest)
+            expectNone(Self.problems(inImportsOf: file, features: features + messages))
         }
     }
 

@@ -75,13 +75,19 @@ struct LayeringTests {
         }
     }
 
+    /// The files of a target, without those of targets inside its folder, such as the benchmarks.
+    static func files(of target: Manifest.Target, in manifest: Manifest) throws -> [Repository.File] {
+        let inner = (manifest.targets.map(\.folder) + ["integration/benchmarks"])
+            .filter { $0.hasPrefix(target.folder + "/") }
+        return try Repository.files(below: target.folder, suffix: ".swift")
+            .filter { file in !inner.contains { file.path.hasPrefix($0 + "/") } }
+    }
+
     @Test func everyTargetImportsOnlyWhatItNames() throws {
         let manifest = try Manifest.ofThisPackage()
         try #require(manifest.targets.count > 20)
         for target in manifest.targets where target.kind != .systemLibrary {
-            // Benchmarks are targets of their own, built on demand.
-            for file in try Repository.files(below: target.folder, suffix: ".swift")
-            where !file.path.hasPrefix("integration/benchmarks/") {
+            for file in try Self.files(of: target, in: manifest) {
                 expectNone(Self.problems(inFile: file.path, text: file.text, of: target, in: manifest))
             }
         }
@@ -102,8 +108,7 @@ struct LayeringTests {
     @Test func everyTargetImportsWhatItNames() throws {
         let manifest = try Manifest.ofThisPackage()
         for target in manifest.targets where target.kind != .systemLibrary {
-            let files = try Repository.files(below: target.folder, suffix: ".swift")
-                .filter { !$0.path.hasPrefix("integration/benchmarks/") }
+            let files = try Self.files(of: target, in: manifest)
             // A target of C includes instead.
             guard !files.isEmpty else { continue }
             expectNone(Self.problems(ofUnused: target, texts: files.map(\.text), in: manifest))

@@ -13,7 +13,7 @@ struct Manifest {
         /// What it names itself: targets of this package, and products of others.
         let own: Dependencies
         /// What its layer names.
-        let shared: Dependencies
+        var shared: Dependencies
         /// It is in a pure layer, or is one of the two pure modules of other layers.
         let isPure: Bool
 
@@ -75,7 +75,7 @@ struct Manifest {
             guard let kind = match.4.flatMap({ Target.Kind(rawValue: String($0)) }), let name = match.5 else {
                 continue
             }
-            if kind == .tests || match.7 != nil { layer = ("Tests", Dependencies(), false) }
+            if kind == .tests || name == "integration" { layer = ("Tests", Dependencies(), false) }
             found.append(
                 Target(
                     name: String(name),
@@ -86,6 +86,10 @@ struct Manifest {
                     isPure: layer.isPure || ["ClusterSim", "SlurmCLI", "ForeignJobs"].contains(name)
                 )
             )
+        }
+        // The agent has every feature.
+        if let agent = found.firstIndex(where: { $0.name == "Agent" }) {
+            found[agent].shared.targets += found.filter { $0.folder.hasPrefix("Sources/Features/") }.map(\.name)
         }
         targets = found
     }

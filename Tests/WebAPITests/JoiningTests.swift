@@ -4,6 +4,7 @@ import Joining
 import SwiftProtobuf
 import TLS
 import Testing
+import WebMessages
 
 @testable import WebAPI
 

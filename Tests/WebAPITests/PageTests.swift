@@ -3,6 +3,7 @@ import Foundation
 import HTTPServer
 import NIOHTTP1
 import Testing
+import WebMessages
 
 @testable import WebAPI
 

@@ -5,6 +5,7 @@ import JobModel
 import NIOHTTP1
 import SwiftProtobuf
 import Testing
+import WebMessages
 import YAML
 
 @testable import WebAPI

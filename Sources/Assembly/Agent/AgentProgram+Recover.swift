@@ -1,4 +1,5 @@
 import AgentConfiguration
+import AgentMessages
 import JobModel
 import ClusterState
 import ControlMessages
@@ -45,7 +46,7 @@ extension AgentProgram {
         _ configuration: AgentConfiguration,
         isConfirmed: Bool
     ) async throws {
-        let recovery = try ClusterRecovery(stored)
+        let recovery = try ClusterRecovery(stored, with: .all)
         let now = WallClock.now()
         write("The log of node \(recovery.node) will be used to create a new cluster of one.\n")
         for line in recovery.summary(now: now) { write("  \(line)\n") }

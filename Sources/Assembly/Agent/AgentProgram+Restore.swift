@@ -114,6 +114,7 @@ extension AgentProgram {
         }
         return try ClusterRecovery(
             backup: [UInt8](content.state),
+            with: .all,
             index: content.index,
             term: Term(rawValue: content.term),
             time: Timestamp(seconds: content.timeUnixSeconds),

@@ -162,7 +162,10 @@ extension AgentProgram {
             try await store.close()
             throw Failure(message, exitCode: 78)
         }
-        if let copy = try await store.upgrade(to: ClusterState.newestVersion, keepsCopy: stored.isSingleNodeCluster()) {
+        if let copy = try await store.upgrade(
+            to: ClusterState.newestVersion,
+            keepsCopy: stored.isSingleNodeCluster(with: .all)
+        ) {
             logger.notice("state.copied", metadata: ["folder": "\(copy)"])
         }
         return store

@@ -1,5 +1,6 @@
 import ClusterModel
-package import ControlMessages
+import ControlMessages
+package import FunctionMessages
 import Methods
 import SwiftProtobuf
 import Transport

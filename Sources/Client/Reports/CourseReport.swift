@@ -1,4 +1,5 @@
-package import ControlMessages
+import ControlMessages
+package import CourseMessages
 
 extension WireCourseStep {
     /// The action with the name of its object, such as `job.submit hello`.

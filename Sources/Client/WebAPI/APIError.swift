@@ -9,6 +9,7 @@ import NIOHTTP1
 import RPCMessages
 import SwiftProtobuf
 import Transport
+import WebMessages
 
 typealias Request = HTTPListener.Request
 typealias Response = HTTPListener.Response

@@ -7,6 +7,7 @@ import NIOCore
 import NIOHTTP1
 import Transport
 import Waiting
+import WebMessages
 
 /// One WebSocket to a program in a container: binary frames carry its bytes, and the server's text frames are lines
 /// for the user.

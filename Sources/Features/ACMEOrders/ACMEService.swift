@@ -1,6 +1,6 @@
 import ACME
-import Certificates
 import ClusterState
+import Control
 import JobModel
 import Logging
 import Raft

@@ -24,7 +24,7 @@ extension Feature {
         )
         var feature = Feature()
         feature.assemble = { assembly in
-            assembly.serviceHandlers.acmePlan = { service.plan }
+            assembly.serviceHandlers.certificateOrders = { service.plan }
             guard agent.isTrusted else { return }
             assembly.subsystems.append(Subsystem("acme", services: [service]) { await service.problems() })
         }

@@ -1,4 +1,5 @@
 import ClusterState
+import CourseRules
 import JobModel
 import Peers
 import TLS
@@ -23,7 +24,7 @@ struct CourseAccess {
         let seesAll = isTeacher || viewer.seesAll
         guard account.teachers != nil, seesAll || viewer.user.map(account.members.contains) == true else { return nil }
         self.account = account
-        course = state.shares.course(account.name) ?? Course(account: account.name)
+        course = state[CourseTable.self][account.name] ?? Course(account: account.name)
         mayTeach = call.peer.right == .admin || isTeacher && call.peer.right?.satisfies(.submit) == true
         student = seesAll ? nil : viewer.user
     }

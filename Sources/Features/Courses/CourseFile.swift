@@ -1,4 +1,5 @@
 import JobModel
+import CourseRules
 
 /// The file in which a teacher describes the exercises and lessons of a course.
 struct CourseFile: Sendable {

@@ -1,6 +1,8 @@
 import ClusterState
 import Control
 import ControlMessages
+import CourseMessages
+import CourseRules
 import JobFile
 import JobModel
 import Methods
@@ -29,7 +31,8 @@ struct CourseHandler: Sendable {
         guard request.remove.isEmpty else {
             let access = try CourseAccess(named: request.remove, in: state, for: call)
             try access.requireTeacher()
-            _ = try await replica.commit(.share(.removeCourse(access.account.name, by: call.user, time: now())))
+            let removal = CourseCommand.removeCourse(access.account.name, by: call.user, time: now())
+            _ = try await replica.commit(Command(removal))
             return .with { $0.course.name = request.remove }
         }
         let file = try await DocumentReader.parsing(byteCount: request.text.utf8.count) { try Self.read(request.text) }
@@ -37,7 +40,7 @@ struct CourseHandler: Sendable {
         let access = try CourseAccess(named: course.account.rawValue, in: state, for: call)
         try access.requireTeacher()
         if let template = file.template { course.seat = try await seat(from: template, in: access.account, state) }
-        _ = try await replica.commit(.share(.setCourse(course, by: call.user, time: now())))
+        _ = try await replica.commit(Command(CourseCommand.setCourse(course, by: call.user, time: now())))
         var reply = WireCourseSetReply()
         reply.course = try await CourseAccess(named: course.account.rawValue, in: replica.state, for: call)
             .wire(at: now(), withExercises: true)

@@ -1,4 +1,5 @@
 import JobModel
+import CourseRules
 
 /// How much of a course's exercises one student has done.
 struct CourseProgress: Sendable, Equatable {

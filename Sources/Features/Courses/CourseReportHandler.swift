@@ -1,5 +1,7 @@
 import ClusterState
 import ControlMessages
+import CourseMessages
+import CourseRules
 import JobModel
 import Methods
 import Records

@@ -1,3 +1,5 @@
+import Control
+import CourseRules
 package import FeatureCore
 import SubsystemCore
 
@@ -8,6 +10,7 @@ extension Feature {
             CourseHandler(replica: agent.replica, now: agent.now).routes
             + CourseReportHandler(replica: agent.replica, now: agent.now).routes
         var feature = Feature()
+        feature.pageTopics = [PageTopic("courses") { $0.changesCourses(of: $1, after: $2, jobs: $3) }]
         feature.assemble = { $0.subsystems.append(Subsystem("courses", routes: routes)) }
         return feature
     }

@@ -1,6 +1,8 @@
 import ClusterState
 import Control
 import ControlMessages
+import CourseMessages
+import CourseRules
 import JobModel
 import SwiftProtobuf
 

@@ -1,5 +1,6 @@
 import ClusterState
 import Control
+import DeliveryRules
 import JobModel
 import TLS
 import Transport

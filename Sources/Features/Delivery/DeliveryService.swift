@@ -1,5 +1,6 @@
 import ClusterState
 import Control
+import DeliveryRules
 import JobModel
 import LinuxSystem
 import Raft
@@ -66,6 +67,16 @@ actor DeliveryService: Service, ImageDelivery {
 
     /// Nil unless this agent is the leader.
     func report(of parent: JobID) -> Report? { reports[parent] }
+
+    nonisolated func settings(of parent: JobRecord) -> DeliverySettings? { parent.delivery?.settings }
+
+    nonisolated func withImage(
+        _ file: JobSpecification,
+        replacing existing: JobRecord?,
+        in state: ClusterState
+    ) -> JobSpecification {
+        state.withDeliveredImage(file, replacing: existing)
+    }
 
     nonisolated func check(
         _ file: JobSpecification,
@@ -166,7 +177,7 @@ actor DeliveryService: Service, ImageDelivery {
             let time = now()
             if var outcome = state.outcomeOfBuild(for: parent, job: job, at: time) {
                 // An image that cannot be rolled out must not keep later commits from being built.
-                let refusal = state.apply(.delivery(outcome)).refusal
+                let refusal = state.apply(Command(outcome)).refusal
                 if let reason = refusal?.message {
                     outcome = .failBuild(parent: parent.id, revision: status.revision, reason: reason, time: time)
                 }
@@ -191,6 +202,6 @@ actor DeliveryService: Service, ImageDelivery {
     }
 
     private func propose(_ command: DeliveryCommand, _ term: Term) async throws {
-        if let refusal = try await replica.propose(.delivery(command), in: term).refusal { throw refusal }
+        if let refusal = try await replica.propose(Command(command), in: term).refusal { throw refusal }
     }
 }

@@ -1,6 +1,7 @@
 import ClusterState
 import Control
 import ControlMessages
+import DeliveryRules
 import JobModel
 import SwiftProtobuf
 import Transport

@@ -1,5 +1,6 @@
 package import ClusterState
-package import ControlMessages
+import ControlMessages
+package import FunctionMessages
 package import JobModel
 
 /// Lists the folders, buckets and DICOM servers that trigger functions, and reads queues; used only on the leader.

@@ -18,6 +18,7 @@ package import SubsystemCore
 import SwiftProtobuf
 import Synchronization
 import Transport
+import TriggerMessages
 
 /// Lists the folder, bucket or DICOM server that triggers a function, on a node that is allowed to run the function.
 package final class TriggerLister: TriggerSource {

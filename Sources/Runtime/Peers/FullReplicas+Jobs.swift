@@ -1,5 +1,6 @@
+package import AgentMessages
 package import ClusterState
-package import ControlMessages
+import ControlMessages
 import FoundationEssentials
 import JobModel
 package import Methods

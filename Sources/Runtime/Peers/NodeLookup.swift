@@ -1,4 +1,5 @@
 import AgentConfiguration
+import AgentMessages
 package import ClusterModel
 package import ClusterState
 import ControlMessages

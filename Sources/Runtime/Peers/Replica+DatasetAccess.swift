@@ -1,6 +1,7 @@
 package import JobModel
+package import AgentMessages
 package import ClusterState
-package import ControlMessages
+import ControlMessages
 package import Methods
 package import Replication
 import Storage

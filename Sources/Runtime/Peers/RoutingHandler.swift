@@ -1,3 +1,4 @@
+import AgentMessages
 import ClusterState
 package import ClusterModel
 import ControlMessages

@@ -32,10 +32,11 @@ struct AppliedEntries: Sendable {
     /// Applies the entries, up to the first that cannot be read.
     init(_ entries: [Entry], to state: inout ClusterState, historyBuilder: HistoryBuilder) {
         let byteCount = entries.reduce(0) { $0 + $1.byteCount }
+        let features = state.features
         do {
             try entries.decodeInParallel(
                 batchSize: entries.count * Self.decodingBatchBytes / max(1, byteCount),
-                with: { (entry: $0, commands: try Self.commands(in: $0)) },
+                with: { (entry: $0, commands: try Self.commands(in: $0, with: features)) },
                 then: { apply($0.commands, of: $0.entry, to: &state, historyBuilder: historyBuilder) }
             )
         } catch {
@@ -43,9 +44,9 @@ struct AppliedEntries: Sendable {
         }
     }
 
-    private static func commands(in entry: Entry) throws -> [LoggedCommand] {
+    private static func commands(in entry: Entry, with features: StateExtension) throws -> [LoggedCommand] {
         guard case .proposal(let bytes) = entry.payload else { return [] }
-        return try SharedEntry.commands(in: bytes)
+        return try SharedEntry.commands(in: bytes, with: features)
     }
 
     private mutating func apply(

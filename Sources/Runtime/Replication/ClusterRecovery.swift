@@ -44,7 +44,7 @@ package struct ClusterRecovery: Sendable {
     /// Replays the snapshot and the log of a store.
     ///
     /// - Throws: ``Refusal`` when there is nothing to recover, `StorageError` when the log cannot be read.
-    package init(_ stored: StoredState) throws {
+    package init(_ stored: StoredState, with features: StateExtension) throws {
         let view = try ViewDisk.load(stored.view)
         if view.disk.hasState, stored.nextIndex <= view.disk.header.index {
             let replicas = view.disk.header.membership.members.filter { $0.rawValue != stored.member }
@@ -60,7 +60,7 @@ package struct ClusterRecovery: Sendable {
         member = RaftMemberID(rawValue: number)
         let persisted = try ReplicaDisk.persistedState(stored)
         var membership = persisted.snapshot.metadata.membership
-        var state = try ReplicaDisk.state(of: persisted.snapshot)
+        var state = try ClusterState(snapshot: persisted.snapshot.data, with: features)
         var (decisions, forgotten): ([NumberedDecision], [JobID]) = ([], [])
         var replayedRecords = ReplicaRecords()
         for entry in persisted.entries {
@@ -72,7 +72,7 @@ package struct ClusterRecovery: Sendable {
             case .empty: break
             case .membership(let next, _): membership = next
             case .proposal(let bytes):
-                for logged in try SharedEntry.commands(in: bytes) {
+                for logged in try SharedEntry.commands(in: bytes, with: features) {
                     guard let acceptance = state.apply(logged.command).acceptance else { continue }
                     decisions += acceptance.decisions
                     accepted.append(acceptance)
@@ -109,14 +109,21 @@ package struct ClusterRecovery: Sendable {
         self.prunedJobs = forgotten
         lastIndex = persisted.entries.last?.index ?? persisted.snapshot.metadata.index
         term = persisted.hardState.term
-        lastTime = stored.retainedEntries.reversed().reduce(Self.newestTime(of: stored.entries)) { found, entry in
-            found ?? Self.newestTime(of: [entry])
-        }
+        lastTime =
+            Self.newestTime(of: stored.entries, with: features)
+            ?? Self.newestTime(of: stored.retainedEntries, with: features)
     }
 
     /// Prepares to restore a backup on `node`, which must be a member according to the backup's snapshot.
-    package init(backup snapshot: [UInt8], index: LogIndex, term: Term, time: Timestamp, on node: NodeID) throws {
-        do { state = try ClusterState(snapshot: snapshot) } catch {
+    package init(
+        backup snapshot: [UInt8],
+        with features: StateExtension,
+        index: LogIndex,
+        term: Term,
+        time: Timestamp,
+        on node: NodeID
+    ) throws {
+        do { state = try ClusterState(snapshot: snapshot, with: features) } catch {
             throw Refusal(
                 description: "This godwitd cannot read the state in the backup (\(error)). Use the release that made "
                     + "the backup, or a newer one."
@@ -141,10 +148,10 @@ package struct ClusterRecovery: Sendable {
         prunedJobs = []
     }
 
-    private static func newestTime(of entries: [LogEntry]) -> Timestamp? {
+    private static func newestTime(of entries: [LogEntry], with features: StateExtension) -> Timestamp? {
         for stored in entries.reversed() {
             guard let entry = try? Entry.decode(stored.command.span), case .proposal(let bytes) = entry.payload,
-                let time = try? SharedEntry.commands(in: bytes).last?.command.time
+                let time = try? SharedEntry.commands(in: bytes, with: features).last?.command.time
             else { continue }
             return time
         }

@@ -13,9 +13,12 @@ extension ClusterState {
 
     fileprivate var hasJobBatches: Bool { version >= StateVersion.firstWithJobBatches }
 
-    init(snapshot bytes: [UInt8]) throws {
-        guard var parts = PackedParts(reading: bytes), let rest = try parts.next(ClusterState.self) else {
-            self = bytes.isEmpty ? ClusterState() : try StateCoding.decode(ClusterState.self, from: bytes)
+    init(snapshot bytes: [UInt8], with features: StateExtension) throws {
+        let userInfo = features.userInfo
+        guard var parts = PackedParts(reading: bytes), let rest = try parts.next(Self.self, userInfo: userInfo) else {
+            self =
+                try bytes.isEmpty
+                ? Self(with: features) : StateCoding.decode(Self.self, from: bytes, userInfo: userInfo)
             return
         }
         self = rest
@@ -23,15 +26,22 @@ extension ClusterState {
         while let part = try parts.nextPart() { jobParts.append(part) }
         let hasJobBatches = hasJobBatches
         try jobParts.decodeInParallel(batchSize: 1) { part in
-            try hasJobBatches ? part.decode(JobBatch.self).jobs : part.decode([JobRecord].self)
+            try hasJobBatches
+                ? part.decode(JobBatch.self, userInfo: userInfo).jobs
+                : part.decode([JobRecord].self, userInfo: userInfo)
         } then: {
             loadJobs($0)
         }
     }
 
     /// Decodes a snapshot off the caller's actor.
-    static func decoding(snapshot bytes: [UInt8]) async -> Result<ClusterState, any Error> {
-        await DedicatedExecutor(name: "godwit-snapshot").run { Result { try ClusterState(snapshot: bytes) } }
+    static func decoding(
+        snapshot bytes: [UInt8],
+        with features: StateExtension
+    ) async -> Result<ClusterState, any Error> {
+        await DedicatedExecutor(name: "godwit-snapshot").run {
+            Result { try ClusterState(snapshot: bytes, with: features) }
+        }
     }
 
     /// Encodes a snapshot off the caller's actor.

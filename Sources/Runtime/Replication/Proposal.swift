@@ -28,7 +28,7 @@ struct LoggedCommand {
         self.command = command
     }
 
-    init(decoding bytes: [UInt8]) throws {
+    init(decoding bytes: [UInt8], with features: StateExtension) throws {
         guard bytes.count > Self.headerBytes, [Self.version, Self.compressedVersion].contains(bytes[0]) else {
             throw StorageError(
                 .tooNew,
@@ -39,12 +39,12 @@ struct LoggedCommand {
         number = Self.number(in: bytes[9..<17])
         let body = Array(bytes[Self.headerBytes...])
         guard bytes[0] == Self.compressedVersion else {
-            command = try StateCoding.decode(Command.self, from: body)
+            command = try StateCoding.decode(Command.self, from: body, userInfo: features.userInfo)
             return
         }
         guard Self.number(in: body.dropFirst().prefix(4)) <= Self.commandByteLimit,
             var parts = PackedParts(reading: body),
-            let unpacked = try parts.next(Command.self)
+            let unpacked = try parts.next(Command.self, userInfo: features.userInfo)
         else { throw StorageError(.damaged, "The replicated log holds a compressed command that is damaged.") }
         command = unpacked
     }

@@ -53,7 +53,7 @@ extension Replica {
                 .invalid,
                 "node \(other) proposed a command that the leader cannot read; upgrade the older one"
             )
-            guard var logged = try? LoggedCommand(decoding: bytes) else { throw unreadable }
+            guard var logged = try? LoggedCommand(decoding: bytes, with: features) else { throw unreadable }
             let member = logged.proposer.rawValue
             if let refusal = state.refusal(of: logged.command, from: other, member: member, site: site, role: role) {
                 throw refusal

@@ -116,14 +116,15 @@ extension Replica {
     /// Applies a snapshot and committed entries to the state that is kept beside the view.
     func applyBesideView(_ ready: Ready) async throws {
         guard ready.snapshot != nil || !ready.committed.isEmpty else { return }
-        var log = followedGroup?.log ?? (state: ClusterState(), applied: 0)
+        var log = followedGroup?.log ?? (state: ClusterState(with: features), applied: 0)
         if let snapshot = ready.snapshot {
-            log = (try await ClusterState.decoding(snapshot: snapshot.data).get(), snapshot.metadata.index)
+            let state = try await ClusterState.decoding(snapshot: snapshot.data, with: features).get()
+            log = (state, snapshot.metadata.index)
             snapshotSchedule.noteSaved(snapshot)
         }
         for entry in ready.committed {
             if case .proposal(let bytes) = entry.payload {
-                for logged in try SharedEntry.commands(in: bytes) {
+                for logged in try SharedEntry.commands(in: bytes, with: features) {
                     guard let acceptance = log.state.apply(logged.command).acceptance else { continue }
                     history.add(historyBuilder.history(of: acceptance, at: entry.index))
                 }

@@ -11,10 +11,10 @@ struct UncommittedTrustChange {
     let term: Term
     let command: Command
 
-    static func all(in persisted: PersistedState) -> [UncommittedTrustChange] {
+    static func all(in persisted: PersistedState, with features: StateExtension) -> [UncommittedTrustChange] {
         persisted.entries.flatMap { entry -> [UncommittedTrustChange] in
             guard entry.index > persisted.hardState.commit, case .proposal(let bytes) = entry.payload else { return [] }
-            return ((try? SharedEntry.commands(in: bytes)) ?? []).compactMap { logged in
+            return ((try? SharedEntry.commands(in: bytes, with: features)) ?? []).compactMap { logged in
                 var command = logged.command
                 if case .attributed(.ofUser(_, let innerCommand)) = command { command = innerCommand }
                 switch command {

@@ -24,6 +24,8 @@ package actor Replica {
     package var indexedState: (state: ClusterState, index: UInt64) { (state, applied) }
     /// This node's Raft member ID.
     package nonisolated let member: RaftMemberID
+    /// What the agent's features add to the state.
+    package nonisolated let features: StateExtension
 
     /// Slows down periodic readers of this replica while nothing changes.
     package nonisolated let idleBackoff = IdleBackoff()
@@ -115,6 +117,7 @@ package actor Replica {
     /// job.
     package init(
         store: any StateStoring,
+        features: StateExtension = .none,
         link: any RaftLink = NoLink(),
         bootstraps: Bool = true,
         raft: RaftConfiguration = RaftConfiguration(),
@@ -126,7 +129,8 @@ package actor Replica {
         summary: @escaping @Sendable (JobRecord) -> [UInt8] = { _ in [] },
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
     ) async throws {
-        let opened = try await ReplicaDisk.open(store, bootstraps: bootstraps)
+        self.features = features
+        let opened = try await ReplicaDisk.open(store, bootstraps: bootstraps, with: features)
         let logEnd = opened.persisted.entries.last?.index ?? 0
         historyBuilder = await HistoryBuilder(store: store, replayingThrough: logEnd, summary: summary)
         member = opened.member
@@ -151,7 +155,7 @@ package actor Replica {
             now: clock()
         )
         lastIndexAtStartup = node.lastIndex
-        uncommittedTrustChanges = UncommittedTrustChange.all(in: opened.persisted)
+        uncommittedTrustChanges = UncommittedTrustChange.all(in: opened.persisted, with: features)
         proposals = PendingProposals(seed: seed)
         self.store = store
         history = ReplicaHistory(store: store, logger: logger)
@@ -272,7 +276,7 @@ package actor Replica {
         await applyTask?.value
         do {
             let before = state
-            state = try await ClusterState.decoding(snapshot: snapshot.data).get()
+            state = try await ClusterState.decoding(snapshot: snapshot.data, with: features).get()
             applied = snapshot.metadata.index
             records.skip(to: state, at: applied)
             scheduleRecordWrite()

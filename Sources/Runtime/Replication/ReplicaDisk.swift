@@ -20,7 +20,11 @@ enum ReplicaDisk {
     }
 
     /// Loads a store, and initialises an empty one.
-    static func open(_ store: any StateStoring, bootstraps: Bool) async throws -> LoadedReplica {
+    static func open(
+        _ store: any StateStoring,
+        bootstraps: Bool,
+        with features: StateExtension
+    ) async throws -> LoadedReplica {
         var stored = try await store.load()
         let member: RaftMemberID
         if let number = stored.member {
@@ -49,7 +53,7 @@ enum ReplicaDisk {
         return LoadedReplica(
             member: member,
             persisted: persisted,
-            state: try state(of: persisted.snapshot),
+            state: try ClusterState(snapshot: persisted.snapshot.data, with: features),
             viewParts: stored.view
         )
     }
@@ -88,10 +92,6 @@ enum ReplicaDisk {
                     + "empty state folder; the other agents have everything."
             )
         }
-    }
-
-    static func state(of snapshot: Snapshot) throws -> ClusterState {
-        try ClusterState(snapshot: snapshot.data)
     }
 
     static func storedSnapshot(_ snapshot: Snapshot) -> StoredSnapshot {

@@ -1,3 +1,4 @@
+import ClusterState
 import Storage
 
 /// A log entry with several commands, each of which is accepted or refused separately.
@@ -29,8 +30,8 @@ enum SharedEntry {
     }
 
     /// The commands of an entry, shared or not.
-    static func commands(in entry: [UInt8]) throws -> [LoggedCommand] {
-        guard entry.first == version else { return [try LoggedCommand(decoding: entry)] }
+    static func commands(in entry: [UInt8], with features: StateExtension) throws -> [LoggedCommand] {
+        guard entry.first == version else { return [try LoggedCommand(decoding: entry, with: features)] }
         var commands = [LoggedCommand]()
         var rest = entry.dropFirst()
         while !rest.isEmpty {
@@ -38,7 +39,7 @@ enum SharedEntry {
             guard rest.count >= 2 + length else {
                 throw StorageError(.damaged, "The replicated log holds an entry of several commands that is damaged.")
             }
-            commands.append(try LoggedCommand(decoding: Array(rest.dropFirst(2).prefix(length))))
+            commands.append(try LoggedCommand(decoding: Array(rest.dropFirst(2).prefix(length)), with: features))
             rest = rest.dropFirst(2 + length)
         }
         return commands

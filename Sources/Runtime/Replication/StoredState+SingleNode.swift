@@ -1,4 +1,4 @@
-import ClusterState
+package import ClusterState
 import JobModel
 import Raft
 import Storage
@@ -7,7 +7,7 @@ extension StoredState {
     /// Whether this is the log of a single-node cluster; false for an empty store.
     ///
     /// It may replay the log, because only the state lists the workers.
-    package func isSingleNodeCluster() throws -> Bool {
+    package func isSingleNodeCluster(with features: StateExtension) throws -> Bool {
         guard view.count <= 1 else { return false }
         // The earliest releases were single-node only, and stored no Raft terms.
         guard let member, hardState != nil else { return nextIndex > 1 }
@@ -15,9 +15,9 @@ extension StoredState {
         var membership = persisted.snapshot.metadata.membership
         for case .membership(let next, _) in persisted.entries.map(\.payload) { membership = next }
         guard membership.isSoleMember(RaftMemberID(rawValue: member)) else { return false }
-        var state = try ReplicaDisk.state(of: persisted.snapshot)
+        var state = try ClusterState(snapshot: persisted.snapshot.data, with: features)
         for case .proposal(let bytes) in persisted.entries.map(\.payload) {
-            for logged in try SharedEntry.commands(in: bytes) { _ = state.apply(logged.command) }
+            for logged in try SharedEntry.commands(in: bytes, with: features) { _ = state.apply(logged.command) }
         }
         return !state.hasWorkers(beside: RaftMemberID(rawValue: member))
     }

@@ -1,5 +1,6 @@
+package import AgentMessages
 package import ClusterState
-package import ControlMessages
+import ControlMessages
 package import Raft
 
 /// A node's request to renew its lease.

@@ -1,5 +1,6 @@
+package import AgentMessages
 package import ClusterModel
-package import ControlMessages
+import ControlMessages
 import SwiftProtobuf
 import Synchronization
 

@@ -31,9 +31,6 @@ extension ClusterState {
         return (jobTable.remoteSpending.amount(at: time), reserved)
     }
 
-    /// The monthly budget for calls in AWS, which is the lowest that a live node offers; nil if none does.
-    package var remoteBudget: Double? { nodes.filter(\.state.isLive).compactMap(\.awsOffer?.monthBudget).min() }
-
     /// Whether a user owns a function, or belongs to an account that may call it.
     package func mayCall(_ function: JobRecord, as user: UserID) -> Bool {
         function.submitter == user

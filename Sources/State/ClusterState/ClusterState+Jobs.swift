@@ -10,7 +10,8 @@ extension ClusterState {
             version: version,
             isPrivate: access.isEnforced(.privacy),
             recoveryTime: recovery?.time,
-            stableAddressCount: network.stableAddressCount
+            stableAddressCount: network.stableAddressCount,
+            attachments: features.attachments
         )
     }
 

@@ -81,7 +81,7 @@ extension Command {
         let isAllowed =
             switch self {
             case .node(.registerNode(let registration)): registration.owner != nil && registration.site == site
-            case .network, .networkPolicy, .trust, .service, .user: false
+            case .network, .networkPolicy, .trust, .service, .user, .feature: false
             default: true
             }
         return isAllowed && mayBeSent(from: node)

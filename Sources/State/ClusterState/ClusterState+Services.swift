@@ -17,6 +17,17 @@ extension ClusterState {
     package func template(of service: ServiceView, version: Int) -> JobRecord? {
         service.status.versions.first { $0.number == version }.flatMap { job($0.template) }
     }
+
+    /// The version that a file is compared with: one that waits for its image, or else the target.
+    package func appliedVersion(of service: ServiceView) -> Int {
+        let waiting = jobTable.templateAwaitingImage(of: service.status)
+        return service.status.versions.first { $0.template == waiting?.id }?.number ?? service.status.target
+    }
+
+    /// The function itself, or the version of a service that the next image of a dataset goes into.
+    package func base(forImageOf dataset: DatasetID?, in parent: JobRecord) -> JobRecord {
+        jobTable.base(forImageOf: dataset, in: parent)
+    }
 }
 
 extension ClusterState {

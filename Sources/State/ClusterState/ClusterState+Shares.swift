@@ -28,9 +28,12 @@ extension ClusterState {
         }
         try shares.apply(recordingMembers(of: command), usage: &jobTable.usage, audit: &auditLog)
         var acceptance = Acceptance()
-        acceptance.changedNodes = nodes.map(\.node).filter { syncLabelsAndQueues($0) }
+        acceptance.changedNodes = syncLabelsAndQueues()
         return acceptance
     }
+
+    /// Updates the records of all nodes, and returns those that changed.
+    mutating func syncLabelsAndQueues() -> [NodeID] { nodes.map(\.node).filter { syncLabelsAndQueues($0) } }
 
     /// Writes a node's labels and queues into its record, and returns whether anything changed.
     mutating func syncLabelsAndQueues(_ node: NodeID, to plannedClass: ClassSettings? = nil) -> Bool {

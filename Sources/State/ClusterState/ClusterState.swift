@@ -55,8 +55,10 @@ package struct ClusterState: Sendable, Equatable {
     var viewParts: SortedMap<ViewKey, ViewPart>?
     /// What a worker knows about the network and about its neighbours; empty in the full state.
     package internal(set) var networkView = NetworkView()
+    var featureTables = FeatureTables()
 
-    package init() {}
+    /// An empty state, with the commands, tables and attachments of features.
+    package init(with features: StateExtension = .none) { featureTables = FeatureTables(of: features) }
 
     /// Applies a command and all of its consequences, or refuses it and changes nothing.
     package mutating func apply(_ command: Command) -> Outcome {
@@ -73,6 +75,7 @@ package struct ClusterState: Sendable, Equatable {
             try requireLicences(for: command)
             try requireTrashCapacity(for: command)
             var acceptance = try accept(command)
+            notifyFeatureTables(of: command, into: &acceptance)
             if auditLog.last > lastEntry {
                 if let code = command.auditCode { auditLog.classify(after: lastEntry, as: code) }
                 if !has(.storedReasons) { auditLog.removeReasons(after: lastEntry) }
@@ -94,7 +97,7 @@ package struct ClusterState: Sendable, Equatable {
             if !command.isMeasurement { releaseHeldOutputs(after: acceptance) }
             reconcileDatasets(after: command, creating: newDatasets, into: &acceptance)
             if !command.isMeasurement { collectRemovedWork(after: &acceptance) }
-            recordCourseActivities(of: &acceptance)
+            recordTaughtActivities(of: &acceptance)
             return .accepted(acceptance)
         } catch {
             version = before
@@ -109,7 +112,6 @@ package struct ClusterState: Sendable, Equatable {
         case .flow(let command): try jobTable.apply(command, in: context)
         case .service(let command): try accept(command)
         case .function(let command): try accept(command)
-        case .delivery(let command): try jobTable.apply(command, in: context)
         case .doubt(let command): try accept(command)
         case .trash(let command): try accept(command)
         case .gang(let command): try jobTable.apply(command, in: context)
@@ -132,6 +134,7 @@ package struct ClusterState: Sendable, Equatable {
         case .dataset(let command): try accept(command)
         case .volume(let command): try accept(command)
         case .memory(let command): try accept(command)
+        case .feature(let command): try accept(command)
         }
     }
 
@@ -246,6 +249,7 @@ extension ClusterState: Codable {
         let parts = try container.decodeIfPresent([ViewPart].self, forKey: .viewParts)
         viewParts = parts?.reduce(into: SortedMap<ViewKey, ViewPart>()) { $0[$1.key] = $1 }
         networkView = try container.decodeIfPresent(NetworkView.self, forKey: .networkView) ?? NetworkView()
+        featureTables = try FeatureTables(from: decoder)
     }
 
     package func encode(to encoder: any Encoder) throws {
@@ -291,5 +295,6 @@ extension ClusterState: Codable {
         try container.encodeIfPresent(recovery, forKey: .recovery)
         try container.encodeIfPresent(viewParts?.map(\.value), forKey: .viewParts)
         if networkView != NetworkView() { try container.encode(networkView, forKey: .networkView) }
+        try featureTables.encode(to: encoder)
     }
 }

@@ -38,11 +38,14 @@ package indirect enum Command: Sendable, Equatable {
     case volume(VolumeCommand)
     /// Growth of memory limits.
     case memory(MemoryCommand)
-    /// Builds of the git branch that a service or function follows.
-    case delivery(DeliveryCommand)
     /// Results that may be wrong.
     case doubt(DoubtCommand)
     case trash(TrashCommand)
+    /// A command that a feature has added; see ``init(_:)``.
+    case feature(AnyFeatureCommand)
+
+    /// Wraps the command of a feature.
+    package init(_ command: some FeatureCommand) { self = .feature(AnyFeatureCommand(base: command)) }
 
     /// The subsystem's own command.
     package var content: any SubsystemCommand {
@@ -72,9 +75,9 @@ package indirect enum Command: Sendable, Equatable {
         case .dataset(let command): command
         case .volume(let command): command
         case .memory(let command): command
-        case .delivery(let command): command
         case .doubt(let command): command
         case .trash(let command): command
+        case .feature(let command): command.base
         }
     }
 
@@ -93,7 +96,7 @@ package indirect enum Command: Sendable, Equatable {
             decoderEntries(Self.secret), decoderEntries(Self.invitation), decoderEntries(Self.service),
             decoderEntries(Self.function),
             decoderEntries(Self.gang), decoderEntries(Self.dataset), decoderEntries(Self.volume),
-            decoderEntries(Self.memory), decoderEntries(Self.delivery), decoderEntries(Self.doubt),
+            decoderEntries(Self.memory), decoderEntries(Self.doubt),
             decoderEntries(Self.trash),
         ].joined()
     )
@@ -116,26 +119,26 @@ extension Command: Codable {
         return Content.CodingKeys.allCases.map { ($0.stringValue, reader) }
     }
 
-    /// The names under which commands are stored, sorted.
-    package static var storedNames: [String] { decodersByName.keys.sorted() }
-
-    private struct AnyKey: CodingKey {
-        let stringValue: String
-        var intValue: Int? { nil }
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
+    /// The names under which the commands of the core and of features are stored, sorted.
+    package static func storedNames(with features: StateExtension) -> [String] {
+        (decodersByName.keys + features.commands.flatMap { $0.storedNames }).sorted()
     }
 
     /// Decodes a command; throws ``UnknownCommand`` for an unknown name, and a `DecodingError` for corrupt data.
     package init(from decoder: any Decoder) throws {
-        let keys = try decoder.container(keyedBy: AnyKey.self).allKeys
+        let keys = try decoder.container(keyedBy: StoredKey.self).allKeys
         guard let name = keys.first?.stringValue, keys.count == 1 else {
             throw DecodingError.dataCorrupted(
                 .init(codingPath: decoder.codingPath, debugDescription: "a command has one name, not \(keys.count)")
             )
         }
-        guard let read = Self.decodersByName[name] else { throw UnknownCommand(name: name) }
-        self = try read(decoder)
+        if let read = Self.decodersByName[name] {
+            self = try read(decoder)
+        } else if let type = decoder.features.commands.first(where: { $0.storedNames.contains(name) }) {
+            self.init(try type.init(from: decoder))
+        } else {
+            throw UnknownCommand(name: name)
+        }
     }
 
     package func encode(to encoder: any Encoder) throws { try content.encode(to: encoder) }

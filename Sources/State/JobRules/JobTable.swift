@@ -27,6 +27,8 @@ package struct JobContext: Sendable {
     let recoveryTime: Timestamp?
     /// How many stable addresses the cluster network has for services.
     let stableAddressCount: Int
+    /// The features' types of attachment.
+    let attachments: [any JobAttachment.Type]
 
     /// The context of a cluster whose nodes all support this state version.
     package init(
@@ -36,8 +38,10 @@ package struct JobContext: Sendable {
         version: Int,
         isPrivate: Bool,
         recoveryTime: Timestamp? = nil,
-        stableAddressCount: Int
+        stableAddressCount: Int,
+        attachments: [any JobAttachment.Type] = []
     ) {
+        self.attachments = attachments
         self.stableAddressCount = stableAddressCount
         self.recoveryTime = StateFeature.checkpointAdoption.exists(in: version) ? recoveryTime : nil
         self.nodes = nodes

@@ -1,7 +1,7 @@
 package import JobModel
 import StateCore
 
-/// Changes accounts, courses, queues, reservations, licences and node labels; a record replaces that of the same name.
+/// Changes accounts, queues, reservations, licences and node labels; a record replaces that of the same name.
 package enum ShareCommand: SubsystemCommand {
     case setAccountShare(ShareAccount, by: UserID, time: Timestamp)
     case removeAccountShare(AccountID, by: UserID, time: Timestamp)
@@ -14,21 +14,15 @@ package enum ShareCommand: SubsystemCommand {
     case labelNode(NodeID, labels: [Label], by: UserID, time: Timestamp)
     /// Sets how many licences of a name the cluster has, or removes the name if `total` is nil.
     case setLicence(name: String, total: Int?, by: UserID, time: Timestamp)
-    case setCourse(Course, by: UserID, time: Timestamp)
-    /// Deletes the exercises and lessons of an account.
-    case removeCourse(AccountID, by: UserID, time: Timestamp)
 
     /// The stored names of the commands.
     package enum CodingKeys: String, CodingKey, CaseIterable {
         case setAccountShare, removeAccountShare, setHalfLife, setQueue, removeQueue, reserve, unreserve, labelNode
-        case setLicence, setCourse, removeCourse
+        case setLicence
     }
 
     package var requiredVersion: Int {
-        switch self {
-        case .setLicence, .setCourse, .removeCourse: return 11
-        default: break
-        }
+        if case .setLicence = self { return 11 }
         guard case .setAccountShare(let account, _, _) = self else { return 9 }
         if account.sites != nil || account.teachers != nil { return 11 }
         return account.sharesWork != nil || account.quota.gpus != account.quota.gpus?.rounded() ? 10 : 9
@@ -53,7 +47,7 @@ package enum ShareCommand: SubsystemCommand {
         case .setAccountShare(_, let by, let time), .removeAccountShare(_, let by, let time),
             .setHalfLife(_, let by, let time), .setQueue(_, let by, let time), .removeQueue(_, let by, let time),
             .reserve(_, let by, let time), .unreserve(_, let by, let time), .labelNode(_, _, let by, let time),
-            .setLicence(_, _, let by, let time), .setCourse(_, let by, let time), .removeCourse(_, let by, let time):
+            .setLicence(_, _, let by, let time):
             (by, time)
         }
     }

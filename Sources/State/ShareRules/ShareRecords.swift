@@ -26,9 +26,9 @@ package struct ShareAccount: Sendable, Codable, Equatable {
     @OmitEmpty package var formerMembers: [UserID] = []
     /// The only sites at which the account's jobs may run, sorted by name; nil allows every site.
     package var sites: [SiteAgreement]?
-    /// The users who see and may stop the account's work, sorted; nil unless the account is a course.
+    /// The users who see and may stop the account's work, sorted; nil unless the account is for teaching.
     ///
-    /// A course that has exercises stays one without teachers.
+    /// It is empty if the account stays one for teaching after its last teacher has left.
     package var teachers: [UserID]?
 
     package init(name: AccountID, weight: Double = 1, quota: Quota = Quota(), members: [UserID] = []) {
@@ -153,4 +153,9 @@ package struct Reservation: Sendable, Codable, Equatable {
         self.each = each
         self.accounts = accounts
     }
+}
+
+extension ShareAccount {
+    /// Whether a user is one of the account's teachers.
+    package func isTaught(by user: UserID?) -> Bool { user.map { teachers?.contains($0) == true } ?? false }
 }

@@ -15,8 +15,6 @@ package struct ShareTable: Sendable, Codable, Equatable {
     private var labels: [String: [Label]] = [:]
     /// The software licences; nil while there are none.
     private var licenceTable: LicenceTable?
-    /// The exercises and lessons of accounts, sorted by account.
-    @OmitEmpty package internal(set) var courses: [Course] = []
 
     package init() {}
 
@@ -120,17 +118,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
         case .setAccountShare(let account, _, _): sentence = try set(account)
         case .setQueue(let queue, _, _): sentence = try set(queue)
         case .reserve(let reservation, _, let time): sentence = try set(reservation, at: time)
-        case .removeAccountShare(let name, _, _):
-            sentence = try accounts.remove(name, at: \.name, "account")
-            removeCourse(name)
-        case .setCourse(let course, _, _): sentence = try set(course)
-        case .removeCourse(let name, _, _):
-            guard course(name) != nil else {
-                throw Refusal(.notFound, "Course '\(name.rawValue.prefix(70))' has no exercises or lessons to remove.")
-            }
-            removeCourse(name)
-            updateAccounts { if $0.name == name, $0.teachers == [] { $0.teachers = nil } }
-            sentence = "The exercises and lessons of course '\(name)' are removed."
+        case .removeAccountShare(let name, _, _): sentence = try accounts.remove(name, at: \.name, "account")
         case .removeQueue(let name, _, _): sentence = try queues.remove(name, at: \.name, "queue")
         case .unreserve(let name, _, _): sentence = try reservations.remove(name, at: \.name, "reservation")
         case .setLicence(let name, let total, _, _):
@@ -153,7 +141,7 @@ package struct ShareTable: Sendable, Codable, Equatable {
 
     private mutating func set(_ new: ShareAccount) throws(Refusal) -> String {
         var account = new
-        if account.teachers?.isEmpty ?? true { account.teachers = course(account.name) == nil ? nil : [] }
+        if account.teachers == [] { account.teachers = nil }
         let quota = account.quota
         try require((0.01...10_000).contains(account.weight), "A weight is 0.01 to 10000.")
         try require((0...1e9).contains(quota.vcpus?.rawValue ?? 0), "A quota is 0 to 1000000000 vCPUs.")

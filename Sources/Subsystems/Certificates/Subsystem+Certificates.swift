@@ -1,3 +1,4 @@
+import AgentMessages
 package import SubsystemCore
 package import ClusterModel
 import ControlMessages

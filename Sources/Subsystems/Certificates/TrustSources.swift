@@ -1,4 +1,5 @@
 package import AgentConfiguration
+import AgentMessages
 import ClusterModel
 import ClusterState
 import ControlMessages

@@ -1,3 +1,4 @@
+import AgentMessages
 package import ClusterState
 import ControlMessages
 import FoundationEssentials

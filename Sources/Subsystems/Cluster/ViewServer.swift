@@ -209,7 +209,8 @@ package final class ViewServer: Sendable {
     ) async throws -> [Outcome] {
         var commands: [Command] = []
         for bytes in request.commands {
-            guard let command = try? StateCoding.decode(Command.self, from: Array(bytes)) else {
+            let userInfo = replica.features.userInfo
+            guard let command = try? StateCoding.decode(Command.self, from: Array(bytes), userInfo: userInfo) else {
                 let message = "node \(node) proposed a command that the leader cannot read; upgrade the older one"
                 throw RPCFailure(.forbidden, message, isSafeToRetry: true)
             }
@@ -243,7 +244,7 @@ package final class ViewServer: Sendable {
     /// Decodes and authorizes an owned node's command.
     private func command(_ bytes: Data, of node: NodeID, at site: SiteID) async throws(Refusal) -> Command {
         guard bytes.count <= Self.maximumOwnedCommandSize,
-            let command = try? StateCoding.decode(Command.self, from: Array(bytes))
+            let command = try? StateCoding.decode(Command.self, from: Array(bytes), userInfo: replica.features.userInfo)
         else { throw Refusal(.invalid, "The leader cannot read what node \(node) proposes; upgrade the older one.") }
         guard command.hasPlausibleNumbers else {
             throw Refusal(.invalid, "Node \(node) sent a number that is out of range.")

@@ -77,6 +77,7 @@ extension Subsystem {
         lookup: JobLookup,
         summaries: JobSummaries,
         secrets: JobSecrets,
+        topics: [PageTopic],
         store: any StateStoring,
         output: any LogSource,
         copies: OutputCopyReader? = nil,
@@ -89,7 +90,7 @@ extension Subsystem {
             JobListHandler(node: node, replica: replica, controller: controller, summaries: summaries, now: now).routes,
             JobSearchHandler(node: node, replica: replica, summaries: summaries, now: now).routes,
             JobRowsHandler(replica: replica, summaries: summaries, now: now).routes,
-            ChangesHandler(replica: replica, hub: lookup.hub, liveness: summaries.liveness).routes,
+            ChangesHandler(replica: replica, hub: lookup.hub, liveness: summaries.liveness, topics: topics).routes,
             JobDetailHandler(
                 node: node,
                 replica: replica,

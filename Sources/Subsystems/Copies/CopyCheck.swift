@@ -1,3 +1,4 @@
+import AgentMessages
 package import Checkpointing
 package import ClusterModel
 import ControlMessages

@@ -1,3 +1,4 @@
+import AgentMessages
 package import ClusterModel
 import ControlMessages
 import FoundationEssentials

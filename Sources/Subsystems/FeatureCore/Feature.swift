@@ -15,6 +15,8 @@ package struct Feature: Sendable {
     package var copyErasers: [any CopyEraser] = []
     /// The labels by which the node offers the feature to placement.
     package var nodeLabels: [Label] = []
+    /// The feature's data that web pages follow.
+    package var pageTopics: [PageTopic] = []
     /// Adds the feature's routes, leader controllers and services, once the parts exist that need the values above.
     package var assemble: @Sendable (inout FeatureAssembly) -> Void = { _ in }
 

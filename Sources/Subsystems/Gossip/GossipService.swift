@@ -1,4 +1,5 @@
 package import AgentConfiguration
+import AgentMessages
 package import SubsystemCore
 package import ClusterModel
 import ClusterState

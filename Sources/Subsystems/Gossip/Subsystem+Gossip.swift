@@ -1,3 +1,4 @@
+import AgentMessages
 package import SubsystemCore
 import ControlMessages
 import FoundationEssentials

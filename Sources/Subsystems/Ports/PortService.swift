@@ -1,4 +1,5 @@
 import JobModel
+import AgentMessages
 import ClusterState
 import Containers
 import ControlMessages

@@ -1,4 +1,5 @@
 package import JobModel
+import AgentMessages
 package import ClusterState
 import ControlMessages
 import FoundationEssentials

@@ -1,4 +1,5 @@
 import AgentConfiguration
+import AgentMessages
 import ClusterModel
 import ControlMessages
 import Logging

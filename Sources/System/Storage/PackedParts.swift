@@ -11,12 +11,15 @@ package struct PackedParts {
         fileprivate let length: Int32
 
         /// Decompresses and decodes the value.
-        package func decode<Value: Decodable>(_ type: Value.Type) throws -> Value {
+        package func decode<Value: Decodable>(
+            _ type: Value.Type,
+            userInfo: [CodingUserInfoKey: any Sendable]
+        ) throws -> Value {
             var uncompressed = [UInt8](repeating: 0, count: Int(length))
             guard unsafe LZ4_decompress_safe(Array(block), &uncompressed, Int32(block.count), length) == length else {
                 throw PackedParts.corruptionError(near: block.endIndex)
             }
-            return try StateCoding.decode(type, from: uncompressed)
+            return try StateCoding.decode(type, from: uncompressed, userInfo: userInfo)
         }
     }
 
@@ -49,7 +52,12 @@ package struct PackedParts {
     }
 
     /// Reads the next value; nil after the last.
-    package mutating func next<Value: Decodable>(_ type: Value.Type) throws -> Value? { try nextPart()?.decode(type) }
+    package mutating func next<Value: Decodable>(
+        _ type: Value.Type,
+        userInfo: [CodingUserInfoKey: any Sendable] = [:]
+    ) throws -> Value? {
+        try nextPart()?.decode(type, userInfo: userInfo)
+    }
 
     /// Reads the next value without decoding it; nil after the last.
     package mutating func nextPart() throws -> Part? {

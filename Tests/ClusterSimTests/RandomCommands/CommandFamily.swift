@@ -4,7 +4,7 @@ import ClusterState
 enum CommandFamily: CaseIterable {
     case attributed, job, flow, checkpoint, copy, steer, share, machine, migration, node, site, network, networkPolicy
     case trust, access, sealing, secret, user, invitation, service, function, gang, dataset, volume, memory
-    case delivery, doubt, trash
+    case doubt, trash, feature
 
     init(_ command: Command) {
         switch command {
@@ -33,9 +33,9 @@ enum CommandFamily: CaseIterable {
         case .dataset: self = .dataset
         case .volume: self = .volume
         case .memory: self = .memory
-        case .delivery: self = .delivery
         case .doubt: self = .doubt
         case .trash: self = .trash
+        case .feature: self = .feature
         }
     }
 }
@@ -69,7 +69,7 @@ extension RandomCluster {
         case .dataset: .dataset(datasetCommand())
         case .volume: .volume(volumeCommand())
         case .memory: memoryCommand().map(Command.memory)
-        case .delivery: deliveryCommand()
+        case .feature: deliveryCommand()
         case .doubt: doubtCommand().map(Command.doubt)
         case .trash: trashCommand().map(Command.trash)
         }

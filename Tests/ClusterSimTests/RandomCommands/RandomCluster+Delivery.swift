@@ -1,4 +1,5 @@
 import ClusterState
+import DeliveryRules
 import JobModel
 
 extension RandomCluster {
@@ -10,9 +11,9 @@ extension RandomCluster {
         let revision = status.revision
         let commit = String(repeating: dice.pick(["a", "b", "c"]), count: 40)
         let job = status.settings.job(building: commit, for: parent.specification)
-        return .delivery(
+        return Command(
             dice.pick([
-                .beginBuild(
+                DeliveryCommand.beginBuild(
                     parent: parent.id,
                     revision: revision,
                     commit: commit,

@@ -1,4 +1,5 @@
 import ClusterState
+import DeliveryRules
 import Foundation
 import JobModel
 
@@ -30,13 +31,14 @@ final class RandomCluster {
     var silent: Set<NodeID> = []
     var coverage = Coverage()
     private(set) var hasFaults = true
-    private(set) var state = ClusterState()
+    private(set) var state = ClusterState(with: .delivery)
     private(set) var now = Timestamp(seconds: 1_700_000_000)
     /// Knows only the stored forms of the last snapshot and of the commands since.
-    private var follower = ClusterState()
+    private var follower = ClusterState(with: .delivery)
     private var log: [(command: Command, refusal: Refusal?)] = []
     private var lastNumber = 0
     private let seed: UInt64
+    private let decoder = JSONDecoder()
     private let invariants: [Invariant]
     private let isTraced = Seeds.number("GODWIT_TRACE") != nil
     private let encoder = JSONEncoder()
@@ -50,6 +52,7 @@ final class RandomCluster {
         isAutoscaled = !dice.oneIn(3)
         leader = Leader(since: now)
         encoder.outputFormatting = .sortedKeys
+        decoder.userInfo = state.features.userInfo
     }
 
     func run() throws {
@@ -123,7 +126,7 @@ final class RandomCluster {
             try require(state == before, "a refused command changes nothing")
             return false
         }
-        let stored = try JSONDecoder().decode(Command.self, from: bytes)
+        let stored = try decoder.decode(Command.self, from: bytes)
         try require(stored == command, "a command equals its stored form")
         try require(follower.apply(stored) == outcome, "a follower has the leader's outcome")
         let transition = Transition(from: before, to: state, acceptance)
@@ -145,7 +148,7 @@ final class RandomCluster {
         try require(follower == state, "a follower has the leader's state")
         let snapshot = try encoder.encode(state)
         state = follower
-        follower = try JSONDecoder().decode(ClusterState.self, from: snapshot)
+        follower = try decoder.decode(ClusterState.self, from: snapshot)
         try require(follower == state, "a state equals its snapshot")
         try require(encoder.encode(follower) == snapshot, "equal states have equal bytes")
         leader = Leader(since: now)

@@ -1,3 +1,4 @@
+import AgentMessages
 import ClusterModel
 import ControlAPI
 import ControlMessages

@@ -60,6 +60,7 @@ struct AgentBase: Sendable {
         metrics = AgentMetrics(registry: registry)
         replica = try await Replica(
             store: store,
+            features: .all,
             link: raftLink,
             bootstraps: settings.seeds.isEmpty,
             raft: settings.raft,

@@ -485,6 +485,7 @@ struct ComponentFactory: Sendable {
                 lookup: lookup,
                 summaries: summaries,
                 secrets: assembly.submissions.secrets,
+                topics: features.flatMap(\.pageTopics),
                 store: base.store,
                 output: dependencies.output,
                 copies: outputCopyContext.map(OutputCopyReader.init),

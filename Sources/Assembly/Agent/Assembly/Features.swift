@@ -2,8 +2,11 @@ import ACMEOrders
 import AWSOverflow
 import Builds
 import Calls
+import ClusterState
+import CourseRules
 import Courses
 import Delivery
+import DeliveryRules
 import FeatureCore
 import Functions
 import RemoteGPUs
@@ -27,4 +30,12 @@ extension Feature {
             .acme(agent),
         ]
     }
+}
+
+extension StateExtension {
+    /// What the features add to the replicated state, which is opened before they are made.
+    static let all = Self(combining: [
+        .delivery,
+        .courses,
+    ])
 }

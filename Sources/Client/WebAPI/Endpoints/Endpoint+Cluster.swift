@@ -1,4 +1,5 @@
 import ControlMessages
+import CourseMessages
 import HTTPServer
 import Joining
 import Methods
@@ -6,6 +7,7 @@ import NIOHTTP1
 import SwiftProtobuf
 import TLS
 import Transport
+import WebMessages
 
 extension Endpoint {
     /// All endpoints.

@@ -7,6 +7,7 @@ import NIOCore
 import NIOHTTP1
 import SwiftProtobuf
 import Transport
+import WebMessages
 
 // The endpoints that run a program in a job's container, like `godwit job exec` and `godwit job cp`.
 extension Endpoint {

@@ -1,5 +1,6 @@
 import ControlMessages
 import FoundationEssentials
+import FunctionMessages
 import HTTPServer
 import JobClient
 import Methods
@@ -7,6 +8,7 @@ import NIOCore
 import NIOHTTP1
 import SwiftProtobuf
 import Transport
+import WebMessages
 
 extension Endpoint {
     static var functions: [Endpoint] {

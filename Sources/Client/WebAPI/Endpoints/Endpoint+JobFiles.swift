@@ -10,6 +10,7 @@ import NIOHTTP1
 import Reports
 import SwiftProtobuf
 import Transport
+import WebMessages
 
 extension Endpoint {
     static var jobFiles: [Endpoint] {

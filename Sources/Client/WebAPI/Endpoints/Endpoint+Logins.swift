@@ -6,6 +6,7 @@ import LoginClient
 import NIOHTTP1
 import SwiftProtobuf
 import Transport
+import WebMessages
 
 extension Endpoint {
     static var logins: [Endpoint] {

@@ -5,6 +5,7 @@ import JobClient
 import Methods
 import NIOHTTP1
 import SwiftProtobuf
+import WebMessages
 
 extension Endpoint {
     static var projects: [Endpoint] {

@@ -10,6 +10,7 @@ import NIOHTTP1
 import SwiftProtobuf
 import TLS
 import Transport
+import WebMessages
 
 extension Endpoint {
     /// The lifetime of the session cookie.

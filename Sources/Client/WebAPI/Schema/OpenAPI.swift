@@ -5,6 +5,7 @@ import Methods
 import NIOHTTP1
 import SwiftProtobuf
 import TLS
+import WebMessages
 
 /// The OpenAPI 3.1 document of the endpoints.
 struct OpenAPI {

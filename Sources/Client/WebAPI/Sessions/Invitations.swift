@@ -9,6 +9,7 @@ import NIOHTTP1
 import SwiftProtobuf
 import TLS
 import Transport
+import WebMessages
 
 /// Turns a user's invitation into a token, for people who cannot run the Linux CLI.
 ///

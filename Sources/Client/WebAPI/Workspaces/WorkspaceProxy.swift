@@ -11,6 +11,7 @@ import Synchronization
 import TLS
 import Transport
 import Waiting
+import WebMessages
 
 /// A reverse proxy that serves each workspace (an interactive app such as a notebook) under its own host name.
 ///

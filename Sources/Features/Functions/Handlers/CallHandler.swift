@@ -2,6 +2,7 @@ import ClusterState
 import Control
 import ControlMessages
 import Files
+import FunctionMessages
 import JobModel
 import Methods
 import Peers

@@ -1,6 +1,7 @@
 import ClusterState
 import Control
 import ControlMessages
+import FunctionMessages
 import JobModel
 import Methods
 import Peers
@@ -48,7 +49,7 @@ struct FunctionHandler: Sendable {
         let parsedFile = try await DocumentReader().function(request.document)
         let state = await replica.state
         let existing = state.function(named: parsedFile.name, of: call.user)
-        let file = state.withDeliveredImage(parsedFile, replacing: existing)
+        let file = deliveries.withImage(parsedFile, replacing: existing, in: state)
         let (specification, account) = try await submissions.checks.admit(file, isPlan ? .plan : .submission, call)
         if let folder = specification.files.samples.first(where: \.unpacks) {
             throw RPCFailure(.invalid, "the sample \(quoted(folder.target)) is a folder; name files in `samples`")
@@ -73,7 +74,7 @@ struct FunctionHandler: Sendable {
             isForced: request.allowInfeasible,
             at: now()
         )
-        if specification.awaitsDelivery {
+        if specification.awaitsImage {
             reply.warnings.append("it takes no calls until its first image is built; see `godwit function show`")
         }
         var unchanged = specification

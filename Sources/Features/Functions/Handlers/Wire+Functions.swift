@@ -1,6 +1,7 @@
 import ClusterState
 import Control
 import ControlMessages
+import FunctionMessages
 import JobModel
 import Jobs
 import Peers

@@ -4,6 +4,7 @@ import JobModel
 import Methods
 import SwiftProtobuf
 import Transport
+import TriggerMessages
 
 /// The leader's end of a connection to a queue, which the ``QueueSessions`` of some node hold for it.
 struct QueueSession: QueueConnection {

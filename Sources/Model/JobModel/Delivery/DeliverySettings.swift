@@ -42,7 +42,7 @@ package struct DeliverySettings: Sendable, Codable, Equatable {
 
 extension JobSpecification {
     /// Whether it follows a branch and has no image from it yet.
-    package var awaitsDelivery: Bool { delivery != nil && imageDataset?.number == nil }
+    package var awaitsImage: Bool { delivery != nil && imageDataset?.number == nil }
 
     /// Replaces the image with a version of a dataset, or with the dataset alone.
     package mutating func setImage(_ name: DatasetID, number: Int?) {

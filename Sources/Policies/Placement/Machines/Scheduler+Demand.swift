@@ -49,7 +49,13 @@ extension Scheduler {
                 }
             }
         }
-        upcoming += expectedSeats(until: end)
+        for expected in state.expectedJobs(from: now, until: end) {
+            var entry = makeEntry(for: JobRecord(expected.submission))
+            for number in expected.numbers {
+                entry.id = JobID(rawValue: "\(expected.submission.id)+\(number)")
+                upcoming.append((entry, expected.time.seconds))
+            }
+        }
         var demand = Demand(
             queue: admittedArrays.isEmpty && !waitingGangs.values.contains(true) ? queue : pessimisticQueue(),
             pools: [],

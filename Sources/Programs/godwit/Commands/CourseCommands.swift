@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import CourseMessages
 import JobClient
 import JobModel
 import Methods

@@ -1,6 +1,7 @@
 import ArgumentParser
 import ControlMessages
 import FoundationEssentials
+import FunctionMessages
 import JobClient
 import JobModel
 import LinuxSystem

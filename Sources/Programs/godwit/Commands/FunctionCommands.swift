@@ -1,5 +1,6 @@
 import ArgumentParser
 import ControlMessages
+import FunctionMessages
 import JobClient
 import JobModel
 import Methods

@@ -1,3 +1,4 @@
+import FunctionMessages
 import Reports
 import JobClient
 import ArgumentParser

@@ -3,6 +3,7 @@ import ControlAPI
 import ControlMessages
 import ForeignJobs
 import FoundationEssentials
+import FunctionMessages
 import JobClient
 import JobModel
 import Reports

@@ -1,4 +1,5 @@
 import ControlMessages
+import CourseMessages
 import Reports
 
 extension Presentation {

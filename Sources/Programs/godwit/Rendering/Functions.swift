@@ -1,5 +1,6 @@
 import ClusterModel
 import ControlMessages
+import FunctionMessages
 import Reports
 
 extension WireFunction.Trigger {

@@ -35,7 +35,7 @@ extension ClusterState {
             _ = try state.dataset(name, for: user, to: .write, at: time)
         }
         for job in jobs where job.usesDatasets {
-            guard job.startsOnEvent || job.awaitsDelivery else {
+            guard job.startsOnEvent || job.awaitsImage else {
                 _ = try state.pins(of: job, for: user, at: time)
                 continue
             }

@@ -8,8 +8,11 @@ extension ClusterState {
         let submissions: [Submission]
         switch command {
         case .job(.submit(let submission)), .service(.applyService(let submission, _)),
-            .function(.applyFunction(let submission, _, _)), .delivery(.beginBuild(_, _, _, let submission)):
+            .function(.applyFunction(let submission, _, _)):
             guard submission.specification.usesDatasets else { return [] }
+            submissions = [submission]
+        case .feature(let command):
+            guard let submission = command.base.submission, submission.specification.usesDatasets else { return [] }
             submissions = [submission]
         case .flow(.submitTogether(let first, let others)): submissions = [first] + others
         case .service(.applyStack(let file)):

@@ -2,6 +2,16 @@ package import JobModel
 
 // The typed form of audit entries.
 extension ClusterState {
+    /// The account that a record's work is charged to; nil for a workflow or stack with parts in several accounts.
+    package func account(of record: JobRecord) -> AccountID? {
+        let parts: [JobID]? =
+            record.flow?.templates ?? record.flow?.steps?.map(\.job)
+            ?? record.stack.map { ($0.parts + $0.leaving).map(\.job) }
+        guard let parts else { return record.shareAccount }
+        let accounts = Set(parts.lazy.compactMap { job($0)?.shareAccount })
+        return accounts.count == 1 ? accounts.first : nil
+    }
+
     /// An action on a job, service, function or workspace; nil until all nodes store activities.
     package func activity(_ action: Activity.Action?, on record: JobRecord) -> Activity? {
         guard let action, has(.activities) else { return nil }
@@ -16,8 +26,8 @@ extension ClusterState {
         return activity(action == .jobSubmit ? request.action ?? action : action, on: record)
     }
 
-    /// Writes the ends of jobs and sessions to the audit log, if they are in the account of a course.
-    mutating func recordCourseActivities(of acceptance: inout Acceptance) {
+    /// Writes the ends of jobs and sessions to the audit log, if they are in an account with teachers.
+    mutating func recordTaughtActivities(of acceptance: inout Acceptance) {
         guard !acceptance.activities.isEmpty else { return }
         defer { acceptance.activities = [] }
         for ended in acceptance.activities {
@@ -100,15 +110,15 @@ extension Command {
         case .dataset(.manageDataset(.remove, let name, _, _, _)): Activity(.datasetRemove, name)
         case .share(.setAccountShare(let account, _, _)): Activity(.accountSet, account.name)
         case .share(.removeAccountShare(let name, _, _)): Activity(.accountRemove, name)
-        case .share(.setCourse(let course, _, _)): Activity(.courseSet, course.account)
-        case .share(.removeCourse(let name, _, _)): Activity(.courseRemove, name)
+        case .feature(let command): command.base.activity
         default: nil
         }
     }
 }
 
 extension Activity {
-    fileprivate init(_ action: Action, _ account: AccountID) {
+    /// An action on an account.
+    package init(_ action: Action, _ account: AccountID) {
         self.init(action, account.rawValue, account: account.rawValue)
     }
 

@@ -18,6 +18,7 @@ extension Command {
             .queueChanged
         case .share(.labelNode): .nodeLabelled
         case .share: .accountChanged
+        case .feature(let command): command.base.changesAccount ? .accountChanged : nil
         case .machine: .machineChanged
         case .site: .siteChanged
         case .network, .networkPolicy: .networkChanged

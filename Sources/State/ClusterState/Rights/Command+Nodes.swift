@@ -42,6 +42,7 @@ extension Command {
         case .doubt(.reportDoubt(let job, _, _)): .job(job)
         case .trash(.trashResult(let result)): .jobOn(result.job, result.node)
         case .trash(.trashVolumeFiles(let access, _)): .itself(access.node)
+        case .feature(let command): if case .nodeOfJob(let job) = command.base.sender { .job(job) } else { nil }
         case .gang(.memberReady(let job, _, _, _)): .job(job)
         case .memory(.reportMemoryShortage(let job, _, _, _)): .job(job)
         case .migration(let command): command.senderRequirement

@@ -50,7 +50,8 @@ extension Command {
         case .function(.callFunction(let function, _)): .onParent(function, "Called")
         case .function(.retryOrDiscardCalls(let function, _, let retries, _, _)):
             .onParent(function, "\(retries ? "Retried" : "Discarded") failed calls of")
-        case .function(.addCall), .function(.setBacklog), .delivery: nil
+        case .function(.addCall), .function(.setBacklog): nil
+        case .feature(let command): command.base.sender == .user ? .onCluster : nil
         case .share(.labelNode(let node, _, _, _)): .onNode(node)
         case .share: .onCluster
         case .machine(.setClass), .machine(.removeClass), .machine(.scale), .machine(.holdMachines): .onCluster

@@ -101,7 +101,7 @@ struct SharesSection: ViewSection {
     init?(scope: String, in state: ClusterState) {
         let table: ShareTable? =
             scope.isEmpty
-            ? state.shares.withLabels(of: ShareTable()).withoutCourses
+            ? state.shares.withLabels(of: ShareTable())
             : state.shares.onlyLabels(of: NodeID(rawValue: scope))
         guard let table else { return nil }
         shares = table

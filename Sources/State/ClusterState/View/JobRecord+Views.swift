@@ -22,5 +22,5 @@ extension JobRecord {
     }
 
     /// The record as workers get it, so that the end of one task is not sent to all nodes of its array.
-    var inViews: JobRecord { withoutProgressOfChildren }
+    var inViews: JobRecord { withoutProgressOfChildren.withoutAttachments }
 }

@@ -55,8 +55,8 @@ package struct Flow: Sendable, Codable, Equatable {
     @BoxedOptional package var taskRunTime: Duration?
     /// The address of the ``AddressLease`` that this task got last.
     var leasedAddress: IPv4Address?
-    /// Set for a service or function that follows a git branch.
-    @BoxedOptional package var delivery: DeliveryStatus?
+    /// The data of features about a service or function, which `JobRecord` stores among these keys.
+    var attachments = JobAttachments()
     /// Set for a stack.
     @BoxedOptional package var stack: StackStatus?
     /// Set while a stack needs the record of this step, to tell whether a file changes the step.
@@ -69,7 +69,7 @@ package struct Flow: Sendable, Codable, Equatable {
     // A field that is missing here is not stored.
     private enum CodingKeys: String, CodingKey {
         case parent, index, isThrottled, variables, awaited, tasks, block, steps, templates, isTemplate, isSkipped
-        case service, instance, function, call, member, memberNodes, leasedAddress, delivery
+        case service, instance, function, call, member, memberNodes, leasedAddress
         case sharedVerdict, hasWorkflowDeadline, isGuaranteed, startedUnguaranteed, taskRunTime
         case stack, isRetained, hasKeptChildren, removal
         case schedule = "turns"
@@ -221,7 +221,7 @@ extension JobRecord {
 
     static let indexVariable = "GODWIT_TASK_INDEX"
     var isThrottled: Bool { flow?.isThrottled == true }
-    var hasUnmetDependencies: Bool { flow?.awaited?.contains { !$0.isMet } == true || specification.awaitsDelivery }
+    var hasUnmetDependencies: Bool { flow?.awaited?.contains { !$0.isMet } == true || specification.awaitsImage }
     /// Whether this parent may put further children into the queue.
     package var mayQueueChildren: Bool {
         state == .queued && request == nil && !hasUnmetDependencies && !isThrottled && !isOnHold

@@ -104,7 +104,7 @@ extension JobTable {
         in cluster: JobContext,
         into acceptance: inout Acceptance
     ) {
-        endDeliveryIfRemoved(id, at: time, in: cluster, into: &acceptance)
+        reconcileAttachments(of: id, at: time, in: cluster, into: &acceptance)
         guard let parent = records[id] else { return }
         guard !parent.state.isFinal else {
             endTemplates(of: parent, at: time, in: cluster, into: &acceptance)

@@ -24,7 +24,7 @@ extension JobTable {
         acceptance.submitted = call.idempotencyKey.flatMap { job(submittedBy: function.submitter, withKey: $0) }
         guard acceptance.submitted == nil else { return acceptance }
         try function.requireUnlocked()
-        guard !function.specification.awaitsDelivery else {
+        guard !function.specification.awaitsImage else {
             throw Refusal(.conflict, "Function '\(name)' has no image yet. Call it when its first build has succeeded.")
         }
         guard !function.isOnHold else {

@@ -67,7 +67,7 @@ extension JobTable {
             first.flow = Flow()
             first.flow?.function = FunctionStatus(triggerSince: time)
             var acceptance = try submit(first, in: cluster)
-            follow(new, in: submission.id, at: time, in: cluster, into: &acceptance)
+            attach(new, to: submission.id, at: time, in: cluster, into: &acceptance)
             handledObjects[submission.id] = skipped
             boundHandledObjects()
             return acceptance
@@ -117,7 +117,7 @@ extension JobTable {
         }
         change.emit(.functionUpdated(to: version, by: user))
         store(change, into: &acceptance)
-        follow(new, in: existing.id, at: time, in: cluster, into: &acceptance)
+        attach(new, to: existing.id, at: time, in: cluster, into: &acceptance)
     }
 
     private mutating func setBacklog(

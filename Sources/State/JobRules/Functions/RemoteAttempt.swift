@@ -9,21 +9,15 @@ package struct RemoteAttempt: Sendable, Codable, Equatable {
     static let currency = "USD"
     /// The site of these attempts in usage records.
     static let site = "aws"
-    /// The time beyond its limit for which an attempt can be billed, while its files are copied.
-    private static let transferTime = Duration.seconds(60)
 
     /// US dollars an hour.
     package var price: Double
     /// What the attempt costs if it reaches its time limit; the budget sets this aside until it has ended.
     package var reserved: Double
 
-    /// Prices a call in Lambda or in Batch.
-    package init(_ call: JobSpecification, in place: CallPlace, _ offer: AWSOffer) {
-        let gibibytes = Double(call.remoteMemory.rawValue) / 0x1p30
-        let vcpus = max(call.resources.cpus.rawValue.rounded(.up), gibibytes / 4)
-        let batchPrice = vcpus * offer.batchPrice + Double(call.resources.gpus) * offer.gpuPrice
-        price = place == .lambda ? gibibytes * offer.lambdaPrice : batchPrice
-        reserved = price * (call.timeLimit(in: place) + Self.transferTime).inSeconds / 3600
+    package init(price: Double, reserved: Double) {
+        self.price = price
+        self.reserved = reserved
     }
 }
 

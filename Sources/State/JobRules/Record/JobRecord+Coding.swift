@@ -30,6 +30,9 @@ extension JobRecord: Codable {
         account = try container.decodeIfPresent(UnixUser.self, forKey: .account)
         token = try container.decodeIfPresent(UserKey.self, forKey: .token)
         flow = try container.decodeIfPresent(Flow.self, forKey: .flow)
+        if flow?.service != nil || flow?.function != nil {
+            flow?.attachments = try JobAttachments(from: container.superDecoder(forKey: .flow))
+        }
         state = try container.decode(JobState.self, forKey: .state)
         message = try container.decode(String.self, forKey: .message)
         reportedWait = try container.decodeIfPresent(Reason.self, forKey: .reportedWait)
@@ -73,7 +76,13 @@ extension JobRecord: Codable {
         try container.encodeIfPresent(admission, forKey: .admission)
         try container.encodeIfPresent(account, forKey: .account)
         try container.encodeIfPresent(token, forKey: .token)
-        try container.encodeIfPresent(flow, forKey: .flow)
+        if let flow, !flow.attachments.all.isEmpty {
+            let flowEncoder = container.superEncoder(forKey: .flow)
+            try flow.encode(to: flowEncoder)
+            try flow.attachments.encode(to: flowEncoder)
+        } else {
+            try container.encodeIfPresent(flow, forKey: .flow)
+        }
         try container.encode(state, forKey: .state)
         try container.encode(stateSince, forKey: .stateSince)
         try container.encode(message, forKey: .message)

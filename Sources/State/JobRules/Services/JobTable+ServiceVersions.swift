@@ -58,7 +58,7 @@ extension JobTable {
             in: cluster,
             into: &acceptance
         )
-        table.follow(submission.specification, in: id, at: submission.time, in: cluster, into: &acceptance)
+        table.attach(submission.specification, to: id, at: submission.time, in: cluster, into: &acceptance)
         self = table
         acceptance.submitted = id
         return acceptance
@@ -137,7 +137,7 @@ extension JobTable {
         // The present version keeps running undisturbed until the new one has its turn and its image.
         if waits {
             change.record.flow?.service?.pending = number
-        } else if !template.specification.awaitsDelivery || service.specification.awaitsDelivery {
+        } else if !template.specification.awaitsImage || service.specification.awaitsImage {
             change.setTarget(number, template, isRollback: false)
         }
         change.emitServiceEvent(.versionAdded(version))

@@ -28,7 +28,7 @@ extension JobTable {
             try changeService(id, at: time, in: cluster) { [self] (change, status) throws(Refusal) in
                 let version = try status.rollbackTarget(version, of: change.record.specification.name)
                 let template = try template(version, of: status)
-                guard !template.specification.awaitsDelivery else {
+                guard !template.specification.awaitsImage else {
                     throw Refusal(.conflict, "Version \(version) has no image. Name another version with --to.")
                 }
                 try requireFreeRoutes(of: template, in: id, cluster)

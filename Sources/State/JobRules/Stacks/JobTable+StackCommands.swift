@@ -325,7 +325,7 @@ extension JobTable {
             status.parts[index].phase = .waiting
             guard let version = part.version else { continue }
             guard let service = try? liveService(part.job).status, let source = try? template(version, of: service),
-                !source.specification.awaitsDelivery
+                !source.specification.awaitsImage
             else {
                 throw Refusal(
                     .conflict,

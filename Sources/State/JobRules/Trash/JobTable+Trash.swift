@@ -7,8 +7,8 @@ package struct Removal: Sendable, Codable, Equatable {
     package var by: UserID
     /// The stack that was removed as a whole, and comes back as a whole.
     package var stack: JobID?
-    /// The branch that it followed.
-    var delivery: DeliveryStatus?
+    /// The data of features that a restore brings back.
+    var attachments: JobAttachments?
     /// True if the record only holds a function's definition that a newer one has replaced.
     @OmitEmpty package var isReplaced = false
 }
@@ -36,10 +36,8 @@ extension JobChange {
     /// Marks a service, stack or function whose removal begins.
     mutating func markRemoved(by user: UserID) {
         guard has(.trash), record.request == nil, record.removalCommandGroup != nil else { return }
-        var delivery = record.delivery
-        // The removal cancels a running build.
-        if delivery?.build?.phase == .running { delivery?.build = nil }
-        record.flow?.removal = Removal(by: user, delivery: delivery)
+        let attachments = record.flow?.attachments.restored
+        record.flow?.removal = Removal(by: user, attachments: attachments?.all.isEmpty == false ? attachments : nil)
     }
 
     /// Makes a record of the trash live again.
@@ -91,7 +89,7 @@ extension JobTable {
         try requireFreeName(of: record, in: cluster)
         try requireCapacity()
         var change = JobChange(record, at: time, in: cluster)
-        change.record.flow?.delivery = record.flow?.removal?.delivery
+        change.record.flow?.attachments = record.flow?.removal?.attachments ?? JobAttachments()
         // A dependency only delays the first start, and its target may be gone.
         if record.hasUnmetDependencies { change.record.flow?.awaited = nil }
         change.leaveTrash(as: .queued, .restoredFromTrash(by: user))

@@ -14,6 +14,7 @@ struct ChangesHandler: Sendable {
     let replica: Replica
     let hub: ChangeHub
     let liveness: Liveness
+    let topics: [PageTopic]
 
     var routes: [Route] { [Route(streaming: .changes, changes)] }
 
@@ -41,7 +42,8 @@ struct ChangesHandler: Sendable {
         let subscription = hub.subscribe()
         defer { subscription.end() }
         var last = await snapshot(replica.state)
-        try await replies.send(.with { $0.topics = ["jobs", "services", "nodes", "machines", "audit", "courses"] })
+        let names = ["jobs", "services", "nodes", "machines", "audit"] + topics.map(\.name)
+        try await replies.send(.with { $0.topics = names })
         while true {
             // Poll, because the replicated state does not change when a node becomes suspect or the leader is lost.
             try await Task.sleep(for: Self.pollInterval)
@@ -50,7 +52,7 @@ struct ChangesHandler: Sendable {
             let current = await snapshot(state)
             var message = changed.isEmpty ? .init() : Self.message(changed, in: state, for: await replica.visibility)
             message.topics += current.topics(since: last)
-            if state.changesCourses(of: .present, after: last.audit, jobs: changed) { message.topics.append("courses") }
+            message.topics += topics.filter { $0.hasChanged(state, .present, last.audit, changed) }.map(\.name)
             last = current
             if !message.topics.isEmpty { try await replies.send(message) }
         }

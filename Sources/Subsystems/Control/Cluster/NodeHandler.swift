@@ -1,3 +1,4 @@
+import AgentMessages
 import SWIM
 import ClusterState
 import ControlMessages

@@ -1,3 +1,4 @@
+import AgentMessages
 import Cluster
 import ClusterState
 import ControlMessages

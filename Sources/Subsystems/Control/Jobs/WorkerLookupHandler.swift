@@ -1,3 +1,4 @@
+import AgentMessages
 import ClusterState
 import ControlMessages
 import FoundationEssentials

@@ -1,4 +1,3 @@
-import Certificates
 import ClusterState
 import JobModel
 import TLS
@@ -7,7 +6,7 @@ import Transport
 /// Tells the owner of a route why its certificate is missing or invalid; only the leader can run these checks.
 struct CertificateChecks: Sendable {
     let secrets: JobSecrets
-    let acme: ACMEPlan
+    let acme: any CertificateOrders
     let state: ClusterState
     let now: Timestamp
 

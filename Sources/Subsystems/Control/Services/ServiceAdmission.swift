@@ -58,7 +58,7 @@ struct ServiceAdmission {
         var entry: AdmissionChain.Entry = isPlan ? .plan : .submission
         if file.stack != nil { entry.stateWithVolumes = state }
         var (specification, account) = try await submitHandler.checks.admit(
-            state.withDeliveredImage(file, replacing: existing?.record),
+            handler.dependencies.deliveries.withImage(file, replacing: existing?.record, in: state),
             entry,
             call
         )
@@ -196,7 +196,7 @@ struct ServiceAdmission {
         old.allowedSites = new.allowedSites
         if !old.imageVolumeFolders.isEmpty { old.instanceVolumes.removeAll { $0.isOfImage } }
         // A rollback does not change which branch the service follows.
-        old.delivery = service?.record.delivery?.settings
+        old.delivery = service.flatMap { handler.dependencies.deliveries.settings(of: $0.record) }
         // Ignore `isExclusive`, or an unchanged file would restart a service admitted by an earlier release.
         for (index, mount) in zip(old.volumes.indices, new.volumes) {
             old.volumes[index].isExclusive = mount.isExclusive

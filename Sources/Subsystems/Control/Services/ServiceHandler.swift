@@ -1,4 +1,3 @@
-package import Certificates
 import ClusterState
 package import ControlMessages
 import JobFile
@@ -23,7 +22,7 @@ package struct ServiceHandlerDependencies: Sendable {
     /// The request load that the nodes have reported; nil unless this agent is the leader.
     package var load: @Sendable () async -> ServiceLoad? = { nil }
     /// Says why routes with `tls: acme` have no certificate.
-    package var acmePlan: @Sendable () -> ACMEPlan = { ACMEPlan() }
+    package var certificateOrders: @Sendable () -> any CertificateOrders = { NoCertificateOrders() }
     /// Resets the idle timer of a service.
     package var recordActivity: @Sendable (JobID) async -> Void = { _ in }
     /// Pins a registry image to its current digest, using the credentials of the service's owner.
@@ -133,7 +132,7 @@ struct ServiceHandler: Sendable {
     func certificateChecks(in state: ClusterState) -> CertificateChecks {
         CertificateChecks(
             secrets: submitHandler.secrets,
-            acme: dependencies.acmePlan(),
+            acme: dependencies.certificateOrders(),
             state: state,
             now: submitHandler.now()
         )

@@ -63,7 +63,7 @@ extension ServiceView {
                 let image = state.job(version.template)?.specification.imageDataset
                 let built = image.flatMap { image in image.number.flatMap { state.datasets[image.name]?.version($0) } }
                 wire.commit = built?.image?.build?.commit ?? ""
-                wire.awaitsImage = state.job(version.template)?.specification.awaitsDelivery == true
+                wire.awaitsImage = state.job(version.template)?.specification.awaitsImage == true
                 switch version.cause {
                 case .applied: wire.cause = "applied"
                 case .restarted: wire.cause = "restarted"

@@ -203,7 +203,7 @@ package struct AdmissionChain: Sendable {
                 job.allowedSites = nil
                 // A job that starts later may read data that other jobs have yet to write, so leave the check to the
                 // state machine, which sees those jobs too.
-                guard !job.startsOnEvent, !job.awaitsDelivery else { continue }
+                guard !job.startsOnEvent, !job.awaitsImage else { continue }
                 let state = await replica.state
                 _ = try state.admitDatasets(of: [job], for: owner, at: now())
                 job.allowedSites = try state.pins(of: job, for: owner, at: now()).sites

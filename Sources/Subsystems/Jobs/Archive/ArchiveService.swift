@@ -1,3 +1,4 @@
+import AgentMessages
 import SubsystemCore
 import JobModel
 import ClusterState

@@ -1,4 +1,5 @@
 import AgentConfiguration
+import AgentMessages
 package import SubsystemCore
 import JobModel
 package import ClusterState

@@ -1,5 +1,6 @@
 import JobModel
 import struct Containers.BufferedFrames
+import AgentMessages
 import ControlMessages
 import FoundationEssentials
 import SwiftProtobuf

@@ -1,3 +1,4 @@
+import AgentMessages
 import Checkpointing
 import JobModel
 import struct Containers.ImageKey

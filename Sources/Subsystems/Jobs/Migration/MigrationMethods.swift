@@ -1,4 +1,5 @@
 package import JobModel
+import AgentMessages
 package import Containers
 import ControlMessages
 package import ImageStore

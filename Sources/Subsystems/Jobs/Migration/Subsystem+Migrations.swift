@@ -1,3 +1,4 @@
+import AgentMessages
 package import SubsystemCore
 import JobModel
 import ControlMessages

@@ -1,3 +1,4 @@
+import AgentMessages
 import ControlMessages
 import Methods
 import TLS

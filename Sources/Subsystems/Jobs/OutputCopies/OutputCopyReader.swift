@@ -1,3 +1,4 @@
+import AgentMessages
 package import ClusterState
 package import ControlMessages
 package import JobModel

@@ -1,3 +1,4 @@
+import AgentMessages
 import Containers
 import ControlMessages
 import FoundationEssentials

@@ -1,4 +1,5 @@
 import AgentConfiguration
+import AgentMessages
 import Cluster
 import ClusterState
 import ControlMessages

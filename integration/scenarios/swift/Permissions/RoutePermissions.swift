@@ -4,6 +4,7 @@ import LinuxSystem
 import SwiftProtobuf
 import Synchronization
 import TLS
+import WebMessages
 
 /// Compares the answers of `godwit-web` with the manual's table of HTTP routes.
 ///

@@ -1,4 +1,5 @@
-package import ControlMessages
+import ControlMessages
+package import Methods
 import TLS
 
 extension Method<WireFunctionApplyRequest, WireFunctionApplyReply> {

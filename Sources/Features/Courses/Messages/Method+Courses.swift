@@ -1,4 +1,5 @@
-package import ControlMessages
+import ControlMessages
+package import Methods
 import TLS
 
 // The handlers decide who is a teacher or a student, because those are not roles.

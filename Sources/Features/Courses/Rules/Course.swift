@@ -1,3 +1,6 @@
+package import ClusterState
+package import JobModel
+
 /// The exercises and lessons of an account that has teachers.
 package struct Course: Sendable, Codable, Equatable {
     /// Something that a student must do.
@@ -67,4 +70,14 @@ package struct Course: Sendable, Codable, Equatable {
 
     /// The steps of all exercises, in order.
     package var steps: [Step] { exercises.flatMap(\.steps) }
+}
+
+extension ShareAccount {
+    /// The members who are not teachers.
+    package var students: [UserID] { members.filter { !isTaught(by: $0) } }
+
+    /// The number of workspaces to expect in a lesson, which is never more than one for each member.
+    package func seatCount(of lesson: Course.Lesson) -> Int {
+        min(lesson.seats ?? students.count, members.count, Course.seatLimit)
+    }
 }

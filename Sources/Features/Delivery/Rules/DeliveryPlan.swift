@@ -1,3 +1,4 @@
+package import ClusterState
 package import JobModel
 
 // What the leader does next for services and functions that follow a git branch.
@@ -8,14 +9,8 @@ extension ClusterState {
     }
 
     /// The function itself, or the version of a service that its next image goes into.
-    package func deliveryBase(of parent: JobRecord) -> JobRecord { jobTable.deliveryBase(of: parent) }
-
-    /// The version that a file is compared with: one that waits for its image, or else the target.
-    package func appliedVersion(of service: ServiceView) -> Int {
-        guard service.record.delivery != nil, case let base = deliveryBase(of: service.record),
-            base.specification.awaitsDelivery
-        else { return service.status.target }
-        return service.status.versions.first { $0.template == base.id }?.number ?? service.status.target
+    package func deliveryBase(of parent: JobRecord) -> JobRecord {
+        base(forImageOf: parent.delivery?.settings.job.outputDataset, in: parent)
     }
 
     /// A file with `delivery`, with the image that its service or function has now, if that can stay.

@@ -3,6 +3,9 @@ import Foundation
 import JobModel
 import Testing
 
+@testable import Agent
+@testable import ClusterStateTests
+
 /// The whole log and the last snapshot of clusters of 0.4.0 (format 9), 0.5.0 (format 10) and 0.6.0 (format 11).
 ///
 /// All come from the released agent's `state.sqlite` and never change. In the first two, the commands for logins,
@@ -18,8 +21,8 @@ struct ReleasedClusterTests {
 
     private static func bytes(_ name: String) throws -> Data { try Data(contentsOf: file(name)) }
 
-    static func snapshot(_ format: Int) throws -> ClusterState {
-        try JSONDecoder().decode(ClusterState.self, from: bytes("state-\(format).json"))
+    private static func snapshot(_ format: Int) throws -> ClusterState {
+        try JSONDecoder(with: .all).decode(ClusterState.self, from: bytes("state-\(format).json"))
     }
 
     /// Every value with its path, so that a failure names the field.
@@ -53,10 +56,10 @@ struct ReleasedClusterTests {
 
     @Test(arguments: [9, 10, 11])
     func `A released log gives the released snapshot`(format: Int) throws {
-        var state = ClusterState()
+        var state = ClusterState(with: .all)
         var differences: [String] = []
         for line in try Self.bytes("cluster-\(format).jsonl").split(separator: UInt8(ascii: "\n")) {
-            let command = try JSONDecoder().decode(Command.self, from: line)
+            let command = try JSONDecoder(with: .all).decode(Command.self, from: line)
             differences += try Self.differences(command, Data(line))
             _ = state.apply(command)
         }
@@ -64,20 +67,28 @@ struct ReleasedClusterTests {
         #expect(differences == [])
     }
 
+    @Test func `A read-only token of format 10 sees only its user's work`() throws {
+        let released = try Self.snapshot(10).users.credentials(at: .epoch)
+        #expect(released.first { $0.key.name == "webhook" }?.permissions == .view)
+    }
+
     /// Replays a run of `RandomCluster` that is upgraded from format 10.
     ///
     /// The sample commands of formats 8 to 11 follow it. The snapshot is what 0.6.0 makes of them.
     @Test func `The logs of format 11 give the recorded snapshot`() throws {
-        var state = ClusterState()
+        var state = ClusterState(with: .all)
         for log in ["random-11", "log-8", "log-9", "log-10", "log-11"] {
             for line in try Self.bytes("\(log).jsonl").split(separator: UInt8(ascii: "\n")) {
-                _ = state.apply(try JSONDecoder().decode(Command.self, from: line))
+                _ = state.apply(try JSONDecoder(with: .all).decode(Command.self, from: line))
             }
         }
         let recorded = try Self.bytes("random-11.json")
         let afterReplay = try Self.differences(state, recorded, masking: Self.messageKeys)
         #expect(afterReplay == [])
-        let afterReading = try Self.differences(JSONDecoder().decode(ClusterState.self, from: recorded), recorded)
+        let afterReading = try Self.differences(
+            JSONDecoder(with: .all).decode(ClusterState.self, from: recorded),
+            recorded
+        )
         #expect(afterReading == [])
     }
 }

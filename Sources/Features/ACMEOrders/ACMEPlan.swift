@@ -1,21 +1,14 @@
-package import ClusterState
-package import JobModel
+import ClusterState
+import Control
+import JobModel
 
 /// Decides which ACME certificate the leader orders next, and explains why a route has none.
-package struct ACMEPlan: Sendable {
+struct ACMEPlan: CertificateOrders {
     /// What the leader does next.
-    package enum Step: Equatable {
+    enum Step: Equatable {
         /// Orders a certificate; the record already counts this attempt.
         case order(CertificateOrder)
         case forget(host: String)
-    }
-
-    /// Something that the owner of a route should know about its certificate.
-    package struct Notice: Sendable, Equatable {
-        /// The code of the problem; nil while the first order is merely pending.
-        package var code: Reason.Code?
-        /// One or more sentences.
-        package var text: String
     }
 
     private static let week = Duration.seconds(7 * 86_400)
@@ -25,15 +18,14 @@ package struct ACMEPlan: Sendable {
     /// Whether the leader failed to begin its last order, for example because it cannot read the account's key.
     private let isStalled: Bool
 
-    /// Creates a plan for a leader with these settings, which by default has ACME turned off.
-    package init(_ settings: ACMESettings = ACMESettings(), hasProgram: Bool = false, isStalled: Bool = false) {
+    init(_ settings: ACMESettings, hasProgram: Bool, isStalled: Bool) {
         self.settings = settings
         self.hasProgram = hasProgram
         self.isStalled = isStalled
     }
 
     /// Why this leader can order nothing, with the remedy; nil if it can.
-    package var obstacle: String? {
+    var obstacle: String? {
         if settings.server == nil {
             return "the leader has no ACME server; an administrator sets `acme.server` and `acme.email` on all voters"
         }
@@ -41,7 +33,7 @@ package struct ACMEPlan: Sendable {
     }
 
     /// The next step, or nil if nothing is due; hosts that have failed less often come first.
-    package func step(_ state: ClusterState, now: Timestamp) -> Step? {
+    func step(_ state: ClusterState, now: Timestamp) -> Step? {
         guard let server = settings.server, obstacle == nil else { return nil }
         let orders = state.secrets.acme?.orders ?? []
         let ordersByHost = Dictionary(orders.map { ($0.host, $0) }) { first, _ in first }
@@ -72,12 +64,12 @@ package struct ACMEPlan: Sendable {
     }
 
     /// What the owner should know about these host names; nothing for a certificate that is in order.
-    package func notices(
+    func notices(
         about hosts: [String],
         of owner: UserID,
         in state: ClusterState,
         now: Timestamp
-    ) -> [Notice] {
+    ) -> [CertificateNotice] {
         let orders = state.secrets.acme?.orders ?? []
         return hosts.compactMap { host in
             let order = orders.first { $0.host == host }
@@ -87,21 +79,21 @@ package struct ACMEPlan: Sendable {
                     "The certificate of \(host) \($0.notAfter < now ? "expired" : "expires") at \($0.notAfter), "
                         + "and is not renewed"
                 } ?? "\(host) has no certificate"
-            if let obstacle { return Notice(code: .acmeProblem, text: "\(subject): \(obstacle).") }
+            if let obstacle { return CertificateNotice(code: .acmeProblem, text: "\(subject): \(obstacle).") }
             if let order, let failure = order.failure {
                 let next = nextAttempt(of: order, in: state)
-                return Notice(
+                return CertificateNotice(
                     code: issued == nil ? .certificateMissing : .acmeProblem,
                     text: "\(subject): \(failure). The next attempt is at \(next)."
                 )
             }
             if order == nil, let limit = limit(of: owner, among: orders, now: now) {
-                return Notice(code: .certificateMissing, text: "\(subject): \(limit).")
+                return CertificateNotice(code: .certificateMissing, text: "\(subject): \(limit).")
             }
             guard issued == nil else { return nil }
-            guard isStalled else { return Notice(text: "\(host) waits for its certificate.") }
+            guard isStalled else { return CertificateNotice(text: "\(host) waits for its certificate.") }
             let cause = "the leader cannot begin an order; an administrator sees why in `godwit status`"
-            return Notice(code: .certificateMissing, text: "\(subject): \(cause).")
+            return CertificateNotice(code: .certificateMissing, text: "\(subject): \(cause).")
         }
     }
 
@@ -137,5 +129,5 @@ extension Reason.Code {
     /// A route with `tls: acme` has no certificate, because the order failed or a limit is reached.
     static let certificateMissing = Self(rawValue: "certificateMissing")
     /// The leader cannot order certificates, or a renewal has failed.
-    package static let acmeProblem = Self(rawValue: "acmeProblem")
+    static let acmeProblem = Self(rawValue: "acmeProblem")
 }

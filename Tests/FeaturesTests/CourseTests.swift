@@ -1,12 +1,16 @@
 import ClusterState
+import CourseRules
+import Foundation
 import JobModel
 import Testing
+
+@testable import ClusterStateTests
 
 /// Ada attends the course `cloud`, which Tina teaches.
 struct CourseTests {
     private static let cloud = AccountID(rawValue: "cloud")
     private static let tina = UserID(rawValue: "tina")
-    private var bench = Bench()
+    private var bench = Bench(state: ClusterState(with: .courses))
 
     init() { set(teachers: [Self.tina]) }
 
@@ -112,12 +116,21 @@ struct CourseTests {
     @Test mutating func `Exercises need teachers, outlast them, and end with the account`() {
         let time = Bench.at(1)
         let other = Course(account: AccountID(rawValue: "other"))
-        #expect(bench.refusal(.share(.setCourse(other, by: Self.tina, time: time)))?.code == .notFound)
-        bench.apply(.share(.setCourse(Course(account: Self.cloud), by: Self.tina, time: time)))
+        #expect(bench.refusal(Command(CourseCommand.setCourse(other, by: Self.tina, time: time)))?.code == .notFound)
+        bench.apply(Command(CourseCommand.setCourse(Course(account: Self.cloud), by: Self.tina, time: time)))
         set(teachers: [])
         #expect(bench.state.shares.account(Self.cloud)?.teachers == [])
         bench.apply(.share(.removeAccountShare(Self.cloud, by: Self.tina, time: time)))
-        #expect(bench.state.shares.courses.isEmpty)
+        #expect(bench.state[CourseTable.self].all.isEmpty)
+    }
+
+    @Test mutating func `Exercises are stored where the last release reads them`() throws {
+        ask(Command(CourseCommand.setCourse(Course(account: Self.cloud), by: Self.tina, time: Bench.at(1))))
+        #expect(activities.last == Activity(.courseSet, Self.cloud))
+        let bytes = try JSONEncoder().encode(bench.state)
+        let shares = (try JSONSerialization.jsonObject(with: bytes) as? [String: Any])?["shares"] as? [String: Any]
+        #expect((shares?["courses"] as? [[String: Any]])?.map { $0["account"] as? String } == ["cloud"])
+        #expect(try JSONDecoder(with: .courses).decode(ClusterState.self, from: bytes) == bench.state)
     }
 
     @Test mutating func `The account for everybody has no teachers`() {

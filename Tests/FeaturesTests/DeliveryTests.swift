@@ -1,6 +1,10 @@
 import ClusterState
+import DeliveryRules
+import Foundation
 import JobModel
 import Testing
+
+@testable import ClusterStateTests
 
 /// Ada's `shop` follows a branch, and the test plays the leader and the node of its builds.
 struct DeliveryTests {
@@ -13,7 +17,10 @@ struct DeliveryTests {
     private var status: DeliveryStatus { get throws { try #require(try shop.delivery) } }
     private var image: Int? { get throws { try shop.specification.imageDataset?.number } }
 
-    init() { flow.bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 11 }))) }
+    init() {
+        flow.bench.state = ClusterState(with: .delivery)
+        flow.bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = 11 })))
+    }
 
     private static func commit(_ digit: Character) -> String { String(repeating: digit, count: 40) }
 
@@ -41,7 +48,9 @@ struct DeliveryTests {
     private mutating func beginning(_ digit: Character) throws -> Command {
         let commit = Self.commit(digit)
         let job = submission(try status.settings.job(building: commit, for: shop.specification))
-        return .delivery(.beginBuild(parent: try shop.id, revision: try status.revision, commit: commit, build: job))
+        return try Command(
+            DeliveryCommand.beginBuild(parent: shop.id, revision: status.revision, commit: commit, build: job)
+        )
     }
 
     private mutating func run(_ digit: Character, passes: Bool) throws {
@@ -63,7 +72,7 @@ struct DeliveryTests {
 
     private func outcome() throws -> Command? {
         let job = try status.build.flatMap { state.job($0.job) }
-        return state.outcomeOfBuild(for: try shop, job: job, at: time).map(Command.delivery)
+        return state.outcomeOfBuild(for: try shop, job: job, at: time).map { Command($0) }
     }
 
     private mutating func build(_ digit: Character, passes: Bool = true) throws {
@@ -143,6 +152,36 @@ struct DeliveryTests {
         #expect(test.flow.bench.refusal(.service(rollback))?.code == .conflict)
         try test.build("b")
         #expect(try test.shop.service?.target == 2)
+    }
+
+    @Test(arguments: [false, true])
+    func `The status is stored where the last release reads it`(isFunction: Bool) throws {
+        var test = self
+        try test.applyFile(isFunction: isFunction)
+        try test.build("a")
+        let bytes = try JSONEncoder().encode(test.shop)
+        let flow = (try JSONSerialization.jsonObject(with: bytes) as? [String: Any])?["flow"] as? [String: Any]
+        #expect(try (flow?["delivery"] as? [String: Any])?["revision"] as? Int == test.status.revision)
+        #expect(try JSONDecoder(with: .delivery).decode(JobRecord.self, from: bytes) == test.shop)
+    }
+
+    @Test func `A service from the trash builds the commit again whose build its removal cancelled`() throws {
+        var test = self
+        test.flow.bench.apply(.node(.registerNode(Bench.registration(1) { $0.speaks = StateVersion.newest })))
+        try test.applyFile()
+        try test.build("a")
+        test.flow.bench.apply(try test.beginning("b"))
+        try test.flow.cancel("shop")
+        let bytes = try JSONEncoder().encode(test.state)
+        test.flow.bench.state = try JSONDecoder(with: .delivery).decode(ClusterState.self, from: bytes)
+        let item = try #require(test.state.trash.items.first)
+        test.flow.bench.apply(
+            .trash(
+                .restoreFromTrash(item: item.number, name: nil, by: Bench.user, isAdministrator: false, time: test.time)
+            )
+        )
+        #expect(try test.status.delivered?.commit == Self.commit("a"))
+        #expect(try test.status.needsBuild(of: Self.commit("b")))
     }
 
     @Test(arguments: ["another branch", "no branch", "removal"])

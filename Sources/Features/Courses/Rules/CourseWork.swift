@@ -1,17 +1,8 @@
+package import ClusterState
 package import JobModel
 
 // The work in the account of a course.
 extension ClusterState {
-    /// The account that a record's work is charged to; nil for a workflow or stack with parts in several accounts.
-    package func account(of record: JobRecord) -> AccountID? {
-        let parts: [JobID]? =
-            record.flow?.templates ?? record.flow?.steps?.map(\.job)
-            ?? record.stack.map { ($0.parts + $0.leaving).map(\.job) }
-        guard let parts else { return record.shareAccount }
-        let accounts = Set(parts.lazy.compactMap { job($0)?.shareAccount })
-        return accounts.count == 1 ? accounts.first : nil
-    }
-
     /// The work of some users in an account that has not ended, by user and then oldest first.
     ///
     /// The tasks, instances, steps and GPU servers of listed work are left out. So are sleeping workspaces, which
@@ -65,7 +56,7 @@ extension ClusterState {
     /// The parent or stack that a record is a part of.
     private func whole(of record: JobRecord) -> JobRecord? {
         if let parent = record.parent { return job(parent) }
-        return record.specification.stack.flatMap { jobTable.stack(named: $0.stack, of: record.submitter) }
+        return record.specification.stack.flatMap { stack(named: $0.stack, of: record.submitter)?.record }
     }
 
     private func isSleepingWorkspace(_ record: JobRecord) -> Bool {

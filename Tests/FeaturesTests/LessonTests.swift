@@ -1,11 +1,14 @@
 import ClusterState
+import CourseRules
 import JobModel
 import Testing
+
+@testable import PlacementTests
 
 /// A lesson lasts from second 1000 to 2000, and a machine has the memory for two seats.
 struct LessonTests {
     private func cloud(students: Int, seats: Int? = nil, quota: Quota = Quota(), vcpus: Double? = nil) -> Cloud {
-        var cloud = Cloud(vcpus: vcpus)
+        var cloud = Cloud(vcpus: vcpus, features: .courses)
         cloud.set()
         let name = AccountID(rawValue: "cloud")
         var account = ShareAccount(name: name, quota: quota, members: (1...students).map { UserID(rawValue: "s\($0)") })
@@ -19,7 +22,7 @@ struct LessonTests {
         course.seat = seat
         course.lessons = [Course.Lesson(start: Bench.at(1000), end: Bench.at(2000), seats: seats)]
         cloud.bench.apply(.share(.setAccountShare(account, by: Bench.user, time: cloud.time)))
-        cloud.bench.apply(.share(.setCourse(course, by: Bench.user, time: cloud.time)))
+        cloud.bench.apply(Command(CourseCommand.setCourse(course, by: Bench.user, time: cloud.time)))
         return cloud
     }
 

@@ -1,0 +1,2 @@
+// The generated files use its messages without importing it.
+@_exported public import FunctionMessages
