@@ -114,7 +114,7 @@ package struct PlacementCandidate: Sendable {
         if pinnedVCPUs == nil, let guarantee = state.guarantee(of: record) { rate = guarantee.rawValue }
         func writer(of version: DatasetVersion?) -> NodeID? { version?.job.flatMap { state.job($0)?.node } }
         if specification.build != nil, let dataset = specification.outputDataset {
-            cacheNode = writer(of: state.datasets[dataset]?.versions.last(where: \.isUsable))
+            cacheNode = writer(of: state.datasets[dataset]?.newestUsable)
         }
         // A job that is placed as it is submitted has no pinned version yet.
         if case .dataset(let image) = record.pinnedImage {
