@@ -578,6 +578,10 @@ let shipped: Set = ["godwit", "godwitd", "godwit-web", "godwit-init", "godwit-sh
 let simulated: Set = ["ClusterSim", "ClusterState", "JobRules", "NodeRules", "QoS", "Raft", "SWIM"]
 let optimisesSimulated = Context.environment["GODWIT_UNOPTIMISED"] == nil
 
+// Optimised for size in release builds, because they wait for people or agents. Measured on two of them, that saves about
+// an eighth of the compiler's time and of the code.
+let cold: Set = ["godwit", "ForeignJobs", "SlurmCLI", "ClusterFile", "ClusterSetup", "LoginClient", "Reports"]
+
 for target in package.targets where target.type != .system {
     target.swiftSettings =
         (target.swiftSettings ?? []) + [
@@ -594,6 +598,9 @@ for target in package.targets where target.type != .system {
     }
     if optimisesSimulated, simulated.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-Osize", "-assert-config", "Debug"], .when(configuration: .debug)))
+    }
+    if cold.contains(target.name) {
+        target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
     }
     // Measured together with the removal of GRDB: 79 MB of programs instead of 131. No symbols are exported, and equal
     // functions are folded. `-znostart-stop-gc` is required: Swift's runtime finds its sections by their bounds.

@@ -15,6 +15,7 @@ extension JSONDecoder {
 struct FeatureTableTests {
     private struct Notes: FeatureTable {
         static let storedPath = ["notes"]
+        static let firstVersion = 12
         var texts: [String] = []
         var submissions = 0
 
@@ -30,7 +31,7 @@ struct FeatureTableTests {
             case addNote, noteJob
         }
 
-        var requiredVersion: Int { StateVersion.newest }
+        var requiredVersion: Int { 12 }
         var time: Timestamp? { Bench.at(5) }
         var sender: CommandSender { if case .noteJob(let job) = self { .nodeOfJob(job) } else { .user } }
 
@@ -79,7 +80,13 @@ struct FeatureTableTests {
         #expect(bench.state.audit.last?.origin?.address == "::1")
     }
 
+    @Test mutating func `A table observes nothing in a log of an earlier format`() {
+        bench.submit()
+        #expect(bench.state[Notes.self].submissions == 0)
+    }
+
     @Test mutating func `A table sees a user's command once, and no refused one`() {
+        bench.apply(Self.note)
         let submission = Submission(
             id: Bench.id(1),
             specification: Bench.specification(),

@@ -16,7 +16,7 @@ struct RemoteGPURules: AdmissionCheck {
     /// Replaces the job's profile, which a restart or an imported checkpoint may bring, with the administrator's.
     ///
     /// A profile names a folder to mount, so no job may bring its own.
-    func admit(_ job: JobSpecification, in state: ClusterState) throws(RPCFailure) -> JobSpecification {
+    func admit(_ job: JobSpecification, of _: UserID, in state: ClusterState) throws(RPCFailure) -> JobSpecification {
         guard job.resources.gpuOptions != GPUOptions() else { return job }
         var admitted = job
         admitted.resources.resetGPUChoice()

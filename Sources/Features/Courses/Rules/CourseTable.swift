@@ -5,6 +5,7 @@ package import JobModel
 package struct CourseTable: FeatureTable {
     /// Release 0.6.0 reads them there, and the state has that parent key while any account exists.
     package static let storedPath = ["shares", "courses"]
+    package static let firstVersion = 11
     private static let limit = 128
     /// How long before a lesson its machines are to be ready, which allows for a slow boot and for early students.
     private static let lessonLead = Duration.seconds(300)

@@ -164,7 +164,7 @@ struct FunctionHandler: Sendable {
 
     private func warnings(about function: JobSpecification, of owner: UserID, _ state: ClusterState) async -> [String] {
         guard let name = function.function?.service else {
-            return [await submissions.sizeWarning(about: function)].filter { !$0.isEmpty }
+            return [await submissions.sizeWarning(about: function, of: owner)].filter { !$0.isEmpty }
         }
         let exists = state.jobs(in: .services).contains { $0.submitter == owner && $0.specification.name == name }
         return exists

@@ -7,6 +7,9 @@ package protocol FeatureTable: Sendable, Codable, Equatable {
     /// The keys that lead to it in the stored state, which must never change; a new table has one key of its own.
     static var storedPath: [String] { get }
 
+    /// The state format that introduced it; below that it observes nothing, so that old logs replay as they ran.
+    static var firstVersion: Int { get }
+
     /// An empty table.
     init()
 
@@ -14,6 +17,8 @@ package protocol FeatureTable: Sendable, Codable, Equatable {
     func observes(_ command: Command) -> Bool
 
     /// Reacts to a command of the core or of another feature.
+    ///
+    /// A repeated submission with an idempotency key is accepted too, although it adds no job.
     static func didApply(_ command: Command, in change: inout StateChange)
 
     /// The jobs that are likely to be submitted until `horizon`, for which autoscaling starts machines.

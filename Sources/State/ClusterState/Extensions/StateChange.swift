@@ -59,7 +59,7 @@ extension ClusterState {
     mutating func notifyFeatureTables(of command: Command, into acceptance: inout Acceptance) {
         // The tables have seen the command inside.
         if case .attributed = command { return }
-        for table in featureTables.all where table.observes(command) {
+        for table in featureTables.all where table.observes(command) && type(of: table).firstVersion <= version {
             var change = StateChange(self, acceptance)
             type(of: table).didApply(command, in: &change)
             self = change.state

@@ -175,7 +175,7 @@ struct ServiceAdmission {
     }
 
     private func warnings(about specification: JobSpecification, _ state: ClusterState) async -> [String] {
-        let size = await submitHandler.sizeWarning(JobFileContents(jobs: [specification]))
+        let size = await submitHandler.sizeWarning(JobFileContents(jobs: [specification]), of: call.user)
         let ingress = state.missingIngressMessage(
             for: specification.service?.routes ?? [],
             within: specification.allowedSites

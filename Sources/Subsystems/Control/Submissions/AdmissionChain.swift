@@ -159,7 +159,7 @@ package struct AdmissionChain: Sendable {
                 do { try await replica.state.access.checkImages(of: job) } catch {
                     throw RPCFailure(.forbidden, "\(error)", reason: Reason(.imageNotTrusted))
                 }
-            case .features: job = try applyFeatureChecks(to: job, in: await replica.state)
+            case .features: job = try applyFeatureChecks(to: job, of: owner, in: await replica.state)
             case .access:
                 // Administrators are exempt, unless the job runs on the host's files, where root can read the agent's
                 // keys.
@@ -222,8 +222,12 @@ package struct AdmissionChain: Sendable {
     }
 
     /// The job with what the features fill in; throws if one of them refuses it.
-    func applyFeatureChecks(to job: JobSpecification, in state: ClusterState) throws -> JobSpecification {
-        try featureChecks.reduce(job) { try $1.admit($0, in: state) }
+    func applyFeatureChecks(
+        to job: JobSpecification,
+        of owner: UserID,
+        in state: ClusterState
+    ) throws -> JobSpecification {
+        try featureChecks.reduce(job) { try $1.admit($0, of: owner, in: state) }
     }
 
     /// The token that lets the caller's job make requests as the caller; nil for an empty hash.

@@ -60,7 +60,7 @@ package struct Submissions: Sendable {
     }
 
     /// A warning if the job is larger than every node; otherwise empty.
-    package func sizeWarning(about job: JobSpecification) async -> String {
-        await handler.sizeWarning(JobFileContents(jobs: [job]))
+    package func sizeWarning(about job: JobSpecification, of owner: UserID) async -> String {
+        await handler.sizeWarning(JobFileContents(jobs: [job]), of: owner)
     }
 }

@@ -43,7 +43,7 @@ extension SubmitHandler {
         guard let record else { throw Refusal(.conflict, "Not accepted.") }
         // Report the admission result of the array's deadline, since the array's own message only counts its tasks.
         let deadlineMessage = record.sharedDeadline != nil ? record.admission?.reason : nil
-        let warning = await warnings(about: work, verdict: record.sharedVerdict)
+        let warning = await warnings(about: work, of: call.user, verdict: record.sharedVerdict)
         return .with {
             $0.sizeWarning = warning
             $0.id = record.id.rawValue
@@ -92,7 +92,7 @@ extension SubmitHandler {
         if let reason = await infeasibility(of: newJobs, checksPaths: maySubmit)?.message {
             admission = AdmissionSummary(verdict: .infeasible, reason: reason)
         }
-        let warning = await warnings(about: work, verdict: newJobs[0].flow?.sharedVerdict)
+        let warning = await warnings(about: work, of: call.user, verdict: newJobs[0].flow?.sharedVerdict)
         return .with {
             $0.sizeWarning = warning
             $0.name = newJobs[0].specification.name
@@ -102,8 +102,8 @@ extension SubmitHandler {
     }
 
     /// The warnings about the size and the deadline, as one text for the field that clients of all releases show.
-    private func warnings(about work: JobFileContents, verdict: AdmissionSummary?) async -> String {
-        let size = await sizeWarning(work)
+    private func warnings(about work: JobFileContents, of owner: UserID, verdict: AdmissionSummary?) async -> String {
+        let size = await sizeWarning(work, of: owner)
         guard verdict?.verdict == .infeasible else { return size }
         let name = work.workflow ?? work.jobs[0].name
         let deadlineWarning = "'\(name)' may miss its deadline, which is not guaranteed; allow more time"
@@ -111,12 +111,12 @@ extension SubmitHandler {
     }
 
     /// A warning about the first job that is larger than every node; empty if there is none.
-    func sizeWarning(_ work: JobFileContents) async -> String {
+    func sizeWarning(_ work: JobFileContents, of owner: UserID) async -> String {
         let state = await replica.state
         for var job in work.jobs {
             // Only admission adds a remote GPU's profile, which may have a warning.
             if job.resources.gpuFallback?.remote != nil {
-                job = (try? checks.applyFeatureChecks(to: job, in: state)) ?? job
+                job = (try? checks.applyFeatureChecks(to: job, of: owner, in: state)) ?? job
             }
             if let warning = controller.sizeWarning(job, state) { return warning }
         }
