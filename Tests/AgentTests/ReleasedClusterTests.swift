@@ -1,10 +1,13 @@
 import ClusterState
+import CourseRules
+import DeliveryRules
 import Foundation
 import JobModel
 import Testing
 
 @testable import Agent
 @testable import ClusterStateTests
+@testable import Replication
 
 /// The whole log and the last snapshot of clusters of 0.4.0 (format 9), 0.5.0 (format 10) and 0.6.0 (format 11).
 ///
@@ -90,5 +93,37 @@ struct ReleasedClusterTests {
             recorded
         )
         #expect(afterReading == [])
+    }
+
+    /// The log has random builds, rollbacks and changes of a course; the snapshot is what 0.6.0 makes of it.
+    @Test func `The features' rules give the state of format 11`() throws {
+        var state = ClusterState(with: .all)
+        for line in try Self.bytes("features-11.jsonl").split(separator: UInt8(ascii: "\n")) {
+            _ = state.apply(try JSONDecoder(with: .all).decode(Command.self, from: line))
+        }
+        let differences = try Self.differences(state, Self.bytes("features-11.json"), masking: Self.messageKeys)
+        #expect(differences == [])
+    }
+
+    @Test(arguments: [StateVersion.lastRelease, StateVersion.newest])
+    func `A snapshot in parts keeps the features' data`(format: Int) async throws {
+        var state = try JSONDecoder(with: .all).decode(ClusterState.self, from: Self.bytes("features-11.json"))
+        _ = state.apply(.node(.registerNode(Bench.registration(1, at: 1000) { $0.speaks = format })))
+        for number in 1000..<1300 {
+            let job = Bench.specification("j\(number)")
+            let submission = Submission(
+                id: Bench.id(number),
+                specification: job,
+                submitter: Bench.user,
+                time: Bench.at(1000)
+            )
+            _ = state.apply(.job(.submit(submission)))
+        }
+        try #require(state.isLarge && state.version == format)
+        let read = try await ClusterState(snapshot: state.snapshot(), with: .all)
+        let isSame = read == state
+        #expect(isSame)
+        #expect(read.deliveries.count == 2)
+        #expect(read[CourseTable.self].all.count == 1)
     }
 }
