@@ -88,11 +88,8 @@ struct BackupTests {
             try await ClusterBench.until { !restored.host.running.isEmpty }
             #expect(began.duration(to: bench.clock.now) >= bench.fencing.lossDelay)
             let container = try #require(restored.host.running.first.flatMap(restored.host.container))
-            #expect(
-                container.plan.specification.environment.filter { $0.name != "GODWIT_JOB_NUMBER" }.map(\.value) == [
-                    Self.value
-                ]
-            )
+            // The other variables depend on whether the job had started before the backup.
+            #expect(container.plan.specification.environment.first { $0.name == "TOKEN" }?.value == Self.value)
             await restored.kill()
             try await store.close()
         }

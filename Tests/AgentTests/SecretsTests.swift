@@ -89,11 +89,8 @@ struct SecretsTests {
             return state == .running || state == .failed
         }
         let key = try #require(agent.host.running.first { $0.job == job })
-        #expect(
-            agent.host.container(key)?.plan.specification.environment.filter { $0.name != "GODWIT_JOB_NUMBER" }.map(
-                \.value
-            ) == ["", value]
-        )
+        let environment = agent.host.container(key)?.plan.specification.environment ?? []
+        #expect(environment.filter { !$0.name.hasPrefix("GODWIT_") }.map(\.value) == ["", value])
     }
 
     private static func opens(_ job: JobID, _ agent: ClusterAgent) async -> Bool {
