@@ -10,7 +10,7 @@ protocol Scenario: Sendable {
     static var name: String { get }
     /// One sentence: what a user may rely on.
     static var promise: String { get }
-    /// Whether it measures what the machine gives, so that nothing else may run meanwhile.
+    /// Whether it measures or uses up what the machine gives, so that nothing else may run meanwhile.
     static var needsWholeMachine: Bool { get }
     /// Whether its agents must answer within tenths of a second, so that they get a processor before those of others.
     static var isUrgent: Bool { get }

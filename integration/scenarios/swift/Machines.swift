@@ -16,6 +16,8 @@ struct MachinesComeAndGo: Scenario {
         "machines come for a burst and for a deadline, although the leader and a booting agent are killed; jobs leave "
         + "them by moving, output outlasts them, and none is left; "
         + "one is stopped, one reclaimed, and one woken to renew its certificate"
+    /// Its agents use most of a core as long as it lasts, so other scenarios beside it run out of time.
+    static let needsWholeMachine = true
 
     func run(_ run: ScenarioRun) async throws {
         let network = try await ScenarioNetwork.make(count: 4)

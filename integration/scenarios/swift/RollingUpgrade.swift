@@ -14,6 +14,8 @@ struct RollingUpgrade: Scenario {
     static let promise =
         "three agents of a release are upgraded one by one: jobs run on, the old and the new command line work at "
         + "each step, and the way back is open until the last one is new; an agent alone keeps a copy for it"
+    /// It submits jobs as long as it lasts, so it needs several times the CPU time when others slow it down.
+    static let needsWholeMachine = true
 
     func run(_ run: ScenarioRun) async throws {
         let old = run.options.programsBefore ?? run.programs
