@@ -578,8 +578,8 @@ let shipped: Set = ["godwit", "godwitd", "godwit-web", "godwit-init", "godwit-sh
 let simulated: Set = ["ClusterSim", "ClusterState", "JobRules", "NodeRules", "QoS", "Raft", "SWIM"]
 let optimisesSimulated = Context.environment["GODWIT_UNOPTIMISED"] == nil
 
-// Optimised for size in release builds, because they wait for people or agents. Measured on two of them, that saves about
-// an eighth of the compiler's time and of the code.
+// Optimised for size in release builds, because they wait for people or agents. Measured on two of them, that saves
+// about an eighth of the compiler's time and of the code.
 let cold: Set = ["godwit", "ForeignJobs", "SlurmCLI", "ClusterFile", "ClusterSetup", "LoginClient", "Reports"]
 
 for target in package.targets where target.type != .system {
